@@ -1,6 +1,7 @@
 //! How row expiry reaches other tables, through partitions and foreign keys.
 
-use crate::{Catalog, CatalogError, Oid, Result, TableDescriptor};
+use crate::{Catalog, Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::schema::ForeignKeyAction;
@@ -40,7 +41,7 @@ pub fn check_levels(table: &TableDescriptor, catalog: &Catalog) -> Result<()> {
     if let Some(other) =
         relatives.find(|other| other.oid != table.oid && other.has_expiry_options())
     {
-        return Err(CatalogError::unsupported(format_args!(
+        return Err(SqlError::unsupported(format_args!(
             "expiry on both a table and its partition (\"{}\" and \"{}\")",
             table.name, other.name
         )));

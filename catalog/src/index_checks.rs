@@ -4,8 +4,9 @@ use crate::descriptor::index_method::{
     OperatorClass, TermClass, check_vector_options, extension_of_method, find_class, method_oid,
     vector,
 };
-use crate::{Catalog, CatalogError, IndexDescriptor, IndexKind, Result, TableDescriptor};
+use crate::{Catalog, IndexDescriptor, IndexKind, Result, TableDescriptor};
 use datum::{ColumnType, SqlType, memcmp};
+use sql_error::SqlError;
 
 /// Checks the method, classes and exclusion operators of `index`, sets its kind, and removes the classes that are
 /// defaults. Returns the text of a warning if no query can use the index.
@@ -37,7 +38,7 @@ pub fn settle_index(
         if terms[at] == TermClass::Array && !memcmp::is_indexable(ty) {
             let element = ty.element_type().unwrap_or_else(|| ty.clone());
             let message = format!("could not identify a comparison function for type {element}");
-            return Err(CatalogError::new("42883", message));
+            return Err(SqlError::new("42883", message));
         }
         if let Some(operator) = index.exclusion.get(at) {
             check_exclusion(operator.sql(), &index.method, terms[at], ty)?;
@@ -74,7 +75,7 @@ fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool
         _ if method_oid(method) == 0
             || extension_of_method(method).is_some_and(|name| !has_extension(name)) =>
         {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42704",
                 format!("access method \"{method}\" does not exist"),
             ));
@@ -89,17 +90,14 @@ fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool
         _ if index.columns.iter().any(|key| key.nulls_first) => "NULLS FIRST/LAST options",
         _ => return Ok(()),
     };
-    Err(CatalogError::new(
-        "0A000",
-        format!("access method \"{method}\" does not support {lacking}"),
-    ))
+    Err(SqlError::new("0A000", format!("access method \"{method}\" does not support {lacking}")))
 }
 
 fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType) -> Result<()> {
     let is_range = matches!(ty, SqlType::Range(_) | SqlType::Multirange(_));
     let has_overlap = is_range || matches!(ty, SqlType::Array(_) | SqlType::Inet | SqlType::Cidr);
     let unsupported = || {
-        CatalogError::unsupported(format_args!(
+        SqlError::unsupported(format_args!(
             "operator {operator} on type {ty} in an exclusion constraint"
         ))
     };
@@ -110,13 +108,13 @@ fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType)
         ("-|-", TermClass::Interval) if is_range => Ok(()),
         (_, TermClass::Opaque) if ty.is_late() => Err(unsupported()),
         ("&&", _) if !has_overlap => {
-            Err(CatalogError::new("42883", format!("operator does not exist: {ty} && {ty}")))
+            Err(SqlError::new("42883", format!("operator does not exist: {ty} && {ty}")))
         }
         ("&&" | "<>", _) => {
             let message = format!(
                 "operator {operator}({ty},{ty}) is not a member of the index's operator family"
             );
-            Err(CatalogError::new("42809", message))
+            Err(SqlError::new("42809", message))
         }
         _ => Err(unsupported()),
     }
@@ -131,11 +129,11 @@ pub fn check_indexable(ty: &ColumnType) -> Result<()> {
         );
         let hint = "You must specify an operator class for the index or define a default operator \
                     class for the data type.";
-        return Err(CatalogError::new("42704", what).hint(hint));
+        return Err(SqlError::new("42704", what).with_hint(hint));
     }
     if !datum::memcmp::is_indexable(&ty.ty) {
         let what = format_args!("an index on a column of type {}", ty.ty.name());
-        return Err(CatalogError::unsupported(what));
+        return Err(SqlError::unsupported(what));
     }
     Ok(())
 }

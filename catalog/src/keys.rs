@@ -25,13 +25,12 @@
 //! What keys do not do: hold a value exactly. `1.0` and `1.00` are one key; rows hold every column.
 
 use crate::descriptor::table::{self, ROWS_INDEX};
-use crate::{
-    Catalog, CatalogError, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor,
-};
+use crate::{Catalog, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor};
 use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, Span, Value};
 use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, memcmp};
+use sql_error::SqlError;
 use std::ops::Bound;
 
 /// Encodes keys of one index of one table; made once per plan.
@@ -367,7 +366,7 @@ impl KeyColumn {
             self.nulls_first,
             buf,
         )
-        .map_err(|e| CatalogError::new("54000", e.to_string()))
+        .map_err(|e| SqlError::new("54000", e.to_string()))
     }
 }
 
@@ -376,8 +375,8 @@ fn after(key: Key) -> Key {
     key.prefix_end().unwrap_or_default()
 }
 
-fn corrupt_key(key: &Key, error: &impl std::fmt::Display) -> CatalogError {
-    CatalogError::corrupt(format_args!("key {key}: {error}"))
+fn corrupt_key(key: &Key, error: &impl std::fmt::Display) -> SqlError {
+    SqlError::corrupt_catalog(format_args!("key {key}: {error}"))
 }
 
 /// A key as people read it: `/shanghai/accounts/accounts_pkey/25001`. What the catalog does not know
@@ -466,10 +465,10 @@ impl SequenceState {
         match value {
             [Self::FORMAT, number @ .., called @ (0 | 1)] => {
                 let number = number.try_into();
-                let number = number.map_err(|_| CatalogError::corrupt("sequence state"))?;
+                let number = number.map_err(|_| SqlError::corrupt_catalog("sequence state"))?;
                 Ok(Self { last_value: i64::from_be_bytes(number), is_called: *called == 1 })
             }
-            _ => Err(CatalogError::corrupt("sequence state")),
+            _ => Err(SqlError::corrupt_catalog("sequence state")),
         }
     }
 
@@ -497,7 +496,7 @@ impl SequenceState {
                         "nextval: reached {word} value of sequence \"{}\" ({limit})",
                         sequence.name
                     );
-                    return Err(CatalogError::new("2200H", what));
+                    return Err(SqlError::new("2200H", what));
                 }
             },
         };

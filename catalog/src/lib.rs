@@ -30,7 +30,7 @@
 //! temporary        the OIDs and storage of temporary objects
 //! feeds            the records of slots and subscriptions
 //! builtin          system schemas and relations, built-in types and roles, class OIDs
-//! naming, error    generated names; CatalogError
+//! naming           generated names
 //! ```
 //!
 //! Invariants:
@@ -47,7 +47,6 @@ pub mod deparse;
 pub mod derived_oids;
 mod descriptor;
 pub mod difference;
-pub mod error;
 pub mod expiry_effects;
 pub mod feeds;
 pub mod index_checks;
@@ -92,7 +91,6 @@ pub use descriptor::{
     collation, definitions, expiry, extension, inheritance, operator, partition, policy,
     publication, routine, statistics_object, trigger, types,
 };
-pub use error::CatalogError;
 pub use options::{TABLE_OPTIONS, has_effect};
 pub use privileges::Rights;
 pub use snapshot::Catalog;
@@ -102,4 +100,5 @@ pub type Oid = u32;
 
 pub const FIRST_NORMAL_OID: Oid = 16384;
 
-pub type Result<T> = std::result::Result<T, CatalogError>;
+pub use privileges::permission_denied;
+pub use sql_error::SqlResult as Result;

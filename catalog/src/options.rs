@@ -4,7 +4,8 @@ use crate::conflict::{MERGE, RESOLUTION};
 use crate::descriptor::expiry;
 use crate::descriptor::table_options::boolean;
 use crate::temporary::is_temporary;
-use crate::{CatalogError, Resolution, Result, TableDescriptor, placement};
+use crate::{Resolution, Result, TableDescriptor, placement};
+use sql_error::SqlError;
 
 /// False turns off the table's automatic analysis.
 const AUTOVACUUM: &str = "autovacuum_enabled";
@@ -76,11 +77,11 @@ pub fn has_effect(name: &str) -> bool {
 /// 22023 for a boolean option with another value, or a malformed part of a placement rule.
 fn check_option_value(name: &str, value: &str) -> Result<()> {
     if name.starts_with("ttl_") && !expiry::is_option(name) {
-        return Err(CatalogError::unsupported(format_args!("the option {name}")));
+        return Err(SqlError::unsupported(format_args!("the option {name}")));
     }
     if value_kind(name) == Some(ValueKind::Boolean) && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
-        return Err(CatalogError::new("22023", message));
+        return Err(SqlError::new("22023", message));
     }
     placement::check(name, value)
 }
@@ -103,12 +104,12 @@ impl TableDescriptor {
 pub fn check(table: &TableDescriptor) -> Result<()> {
     for (name, _) in &table.options.plain {
         if value_kind(name) == Some(ValueKind::Expression) {
-            return Err(CatalogError::new("XX000", format!("option \"{name}\" was not bound")));
+            return Err(SqlError::new("XX000", format!("option \"{name}\" was not bound")));
         }
         let plain = name.strip_prefix("toast.").unwrap_or(name);
         if !has_effect(name) && !POSTGRESQLS.contains(&plain) {
             let message = format!("unrecognized parameter \"{name}\"");
-            return Err(CatalogError::new("22023", message));
+            return Err(SqlError::new("22023", message));
         }
     }
     Resolution::of(table).map(drop)
@@ -122,10 +123,10 @@ pub fn check_combinations(table: &TableDescriptor) -> Result<()> {
     if table.is_read_mostly() && (has_partitioning || is_temporary(table.oid)) {
         let what =
             format_args!("{READ_MOSTLY} on a partitioned or temporary table, or on a partition");
-        return Err(CatalogError::unsupported(what));
+        return Err(SqlError::unsupported(what));
     }
     if table.is_read_mostly() && !table.inheritance.is_empty() {
-        return Err(CatalogError::unsupported(format_args!("{READ_MOSTLY} with inheritance")));
+        return Err(SqlError::unsupported(format_args!("{READ_MOSTLY} with inheritance")));
     }
     // A provisional write is merged later, outside the statement that would have to enforce these.
     let feature = if table.options.iter().all(|(name, _)| name != RESOLUTION) {
@@ -147,5 +148,5 @@ pub fn check_combinations(table: &TableDescriptor) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(CatalogError::unsupported(format_args!("a table with both {RESOLUTION} and {feature}")))
+    Err(SqlError::unsupported(format_args!("a table with both {RESOLUTION} and {feature}")))
 }

@@ -35,13 +35,14 @@ use crate::descriptor::extension::ExtensionDescriptor;
 use crate::descriptor::routine::RoutineDescriptor;
 use crate::snapshot::{link, role_graph};
 use crate::{
-    Catalog, CatalogError, CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor,
+    Catalog, CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor,
     SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
 use core_domain::key::CATALOG_PATH;
 use core_domain::{Key, Span, Value, record};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// Everything to scan for [`Catalog::load`].
@@ -64,7 +65,7 @@ pub fn next_oid_key() -> Key {
 /// # Errors
 /// XX001 if it is not eight bytes.
 pub fn decode_version(value: &[u8]) -> Result<u64> {
-    let bytes = value.try_into().map_err(|_| CatalogError::corrupt("version"))?;
+    let bytes = value.try_into().map_err(|_| SqlError::corrupt_catalog("version"))?;
     Ok(u64::from_be_bytes(bytes))
 }
 
@@ -75,8 +76,8 @@ pub fn decode_version(value: &[u8]) -> Result<u64> {
 pub fn decode<T: DeserializeOwned>(key: &Key, value: &[u8]) -> Result<T> {
     let kind = split_key(key).map_or("", |(kind, _)| kind);
     let name = format_args!("value of {key}");
-    let current = version1::upgrade(kind, name, value).map_err(CatalogError::corrupt)?;
-    record::decode(name, &current).map_err(CatalogError::corrupt)
+    let current = version1::upgrade(kind, name, value).map_err(SqlError::corrupt_catalog)?;
+    record::decode(name, &current).map_err(SqlError::corrupt_catalog)
 }
 
 impl Catalog {
@@ -99,14 +100,14 @@ impl Catalog {
 }
 
 fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
-    let bad_key = || CatalogError::corrupt(format_args!("unexpected key {key}"));
+    let bad_key = || SqlError::corrupt_catalog(format_args!("unexpected key {key}"));
     let (kind, parts) = split_key(key).ok_or_else(bad_key)?;
     let numbers: Vec<i64> =
         parts.map(str::parse).collect::<std::result::Result<_, _>>().map_err(|_| bad_key())?;
     match (kind, numbers.as_slice()) {
         ("version", []) => catalog.version = decode_version(value)?,
         ("next_oid", []) => {
-            let bytes = value.try_into().map_err(|_| CatalogError::corrupt("next_oid"))?;
+            let bytes = value.try_into().map_err(|_| SqlError::corrupt_catalog("next_oid"))?;
             catalog.next_oid = u32::from_be_bytes(bytes);
         }
         ("database", [_]) => {

@@ -1,7 +1,8 @@
 //! Which publications carry a table's changes, and as changes of which relation.
 
 use crate::descriptor::publication::{Action, Listing, Publication};
-use crate::{Catalog, CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
+use crate::{Catalog, ColumnDescriptor, Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
 
@@ -126,7 +127,7 @@ pub fn publishes(catalog: &Catalog, table: &TableDescriptor, action: Action) -> 
         routes.find_map(|route| route.flaw(table, identity.as_deref().unwrap_or_default()))
     {
         return Err(
-            CatalogError::new("42P10", format!("cannot {verb} table \"{name}\"")).detail(flaw)
+            SqlError::new("42P10", format!("cannot {verb} table \"{name}\"")).with_detail(flaw)
         );
     }
     if identity.is_none() {
@@ -135,7 +136,7 @@ pub fn publishes(catalog: &Catalog, table: &TableDescriptor, action: Action) -> 
             action.word()
         );
         let hint = format!("To enable {doing} the table, set REPLICA IDENTITY using ALTER TABLE.");
-        return Err(CatalogError::new("55000", message).hint(hint));
+        return Err(SqlError::new("55000", message).with_hint(hint));
     }
     Ok(true)
 }

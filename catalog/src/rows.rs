@@ -22,9 +22,10 @@
 //! ```
 
 use crate::xmin::{self, FROZEN};
-use crate::{CatalogError, ColumnDescriptor, ColumnId, Result, TableDescriptor};
+use crate::{ColumnDescriptor, ColumnId, Result, TableDescriptor};
 use core_domain::{Key, TxnId, Value};
 use datum::{ColumnType, Datum, SqlType, codec};
+use sql_error::SqlError;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 3;
@@ -70,7 +71,7 @@ impl Lineage {
         let Some((words @ ([] | [_] | [_, _]), [] | [_, _, _, _])) =
             RowView::new(value)?.trailer().map(<[u8]>::as_chunks)
         else {
-            return Err(CatalogError::corrupt("row lineage"));
+            return Err(SqlError::corrupt_catalog("row lineage"));
         };
         let word = |at: usize| words.get(at).copied().map_or(0, u64::from_le_bytes);
         Ok(Self { origin: word(0), rekeyed: TxnId(word(1)), xmin: None })
@@ -264,7 +265,7 @@ impl RowDecoder {
                 Slot::Absent => column.missing.clone(),
                 Slot::Null => Datum::Null,
                 Slot::Payload(bytes) => codec::read_datum(&column.ty, bytes)
-                    .map_err(|e| CatalogError::corrupt(format_args!("row: {e}")))?,
+                    .map_err(|e| SqlError::corrupt_catalog(format_args!("row: {e}")))?,
             });
         }
         Ok(())
@@ -295,11 +296,11 @@ impl<'a> RowView<'a> {
     /// XX001 if the header does not fit the bytes.
     #[inline]
     pub fn new(value: &'a [u8]) -> Result<Self> {
-        let damaged = || CatalogError::corrupt("row header");
+        let damaged = || SqlError::corrupt_catalog("row header");
         let &[head, low, high, ref rest @ ..] = value else { return Err(damaged()) };
         if head >> 4 != FORMAT {
             let what = format_args!("row has unknown format {}", head >> 4);
-            return Err(CatalogError::corrupt(what));
+            return Err(SqlError::corrupt_catalog(what));
         }
         let width = usize::from(head & 0x0f);
         let slots = usize::from(u16::from_le_bytes([low, high]));
@@ -325,7 +326,7 @@ impl<'a> RowView<'a> {
         }
         let start = if slot == 0 { 0 } else { self.end(slot - 1) };
         let bytes = self.payload.get(start..self.end(slot));
-        bytes.map(Slot::Payload).ok_or_else(|| CatalogError::corrupt("row offsets"))
+        bytes.map(Slot::Payload).ok_or_else(|| SqlError::corrupt_catalog("row offsets"))
     }
 
     /// # Errors
@@ -333,7 +334,7 @@ impl<'a> RowView<'a> {
     pub fn xmin(&self) -> Result<Datum> {
         match self.xmin_slot() {
             Slot::Payload(bytes) => codec::read_datum(&SqlType::Xid, bytes)
-                .map_err(|e| CatalogError::corrupt(format_args!("xmin: {e}"))),
+                .map_err(|e| SqlError::corrupt_catalog(format_args!("xmin: {e}"))),
             Slot::Absent | Slot::Null => Ok(Datum::Oid(xmin::FROZEN)),
         }
     }
@@ -407,8 +408,8 @@ pub fn decode_missing(bytes: &[u8], ty: &ColumnType) -> Result<Datum> {
     match bytes.split_first() {
         Some((0, [])) => Ok(Datum::Null),
         Some((1, payload)) => codec::read_datum(&ty.ty, payload)
-            .map_err(|e| CatalogError::corrupt(format_args!("missing value: {e}"))),
-        _ => Err(CatalogError::corrupt("missing value")),
+            .map_err(|e| SqlError::corrupt_catalog(format_args!("missing value: {e}"))),
+        _ => Err(SqlError::corrupt_catalog("missing value")),
     }
 }
 

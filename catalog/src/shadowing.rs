@@ -19,9 +19,10 @@ use crate::deparse::{Names, qualified};
 use crate::descriptor::database::TRUSTED_OWNER;
 use crate::descriptor::routine::RoutineDescriptor;
 use crate::descriptor::table_options;
-use crate::{Catalog, CatalogError, Oid, Result, Rights, SystemSchema};
+use crate::{Catalog, Oid, Result, Rights, SystemSchema};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
+use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 
@@ -137,7 +138,7 @@ impl NameScope<'_> {
             let hint = format!(
                 "Write the schema before the name if the two have different schemas, rename {object}, or {remedy}."
             );
-            Err(CatalogError::new("42725", message).detail(detail).hint(hint))
+            Err(SqlError::new("42725", message).with_detail(detail).with_hint(hint))
         };
         let pg_catalog = SystemSchema::PgCatalog;
         if self.search_path.iter().any(|name| name == pg_catalog.name())
@@ -192,6 +193,6 @@ fn is_absent_type(name: &str) -> bool {
 /// 22023.
 pub fn trust_mark(value: &str) -> Result<String> {
     let message = format!("parameter \"{TRUSTED_OWNER}\" requires a Boolean value");
-    let is_on = table_options::boolean(value).ok_or_else(|| CatalogError::new("22023", message))?;
+    let is_on = table_options::boolean(value).ok_or_else(|| SqlError::new("22023", message))?;
     Ok(if is_on { "on" } else { "off" }.to_owned())
 }

@@ -38,7 +38,7 @@ use crate::descriptor::trigger::TriggerDescriptor;
 use crate::descriptor::types::TypeDescriptor;
 use crate::temporary::{Layer, TEMPORARY_SCHEMA};
 use crate::{
-    CatalogError, CommentKey, ConstraintDescriptor, ConstraintKind, DatabaseDescriptor, ForeignKey,
+    CommentKey, ConstraintDescriptor, ConstraintKind, DatabaseDescriptor, ForeignKey,
     IndexDescriptor, Oid, Relation, Result, RoleDescriptor, RoleMembership, SchemaDescriptor,
     Securable, SequenceDescriptor, SystemSchema, TableDescriptor, ViewColumn, ViewDescriptor,
     placement,
@@ -50,6 +50,7 @@ use partitions::{Partitions, children};
 use references::{Reference, References};
 use routines::Routines;
 use search_guard::SearchGuard;
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::schema::{TEMPORARY_SCHEMA_NAME, names_temporary_schema};
@@ -354,8 +355,8 @@ impl Catalog {
         name: &str,
     ) -> Result<Relation<'_>> {
         self.resolve(database, search_path, schema, name).ok_or_else(|| match schema {
-            Some(schema) => CatalogError::no_relation(&format!("{schema}.{name}")),
-            None => CatalogError::no_relation(name),
+            Some(schema) => SqlError::no_relation(&format!("{schema}.{name}")),
+            None => SqlError::no_relation(name),
         })
     }
 
@@ -369,7 +370,7 @@ impl Catalog {
             .find_map(|name| {
                 self.schema_oid(database, name).filter(|oid| SystemSchema::by_oid(*oid).is_none())
             })
-            .ok_or_else(|| CatalogError::new("3F000", "no schema has been selected to create in"))
+            .ok_or_else(|| SqlError::new("3F000", "no schema has been selected to create in"))
     }
 
     /// Whether the unqualified name finds exactly this relation: pg_table_is_visible.
@@ -502,9 +503,8 @@ impl Catalog {
     /// 42704.
     pub fn publication_named(&self, database: Oid, name: &str) -> Result<&Publication> {
         let found = self.publications_of(database).iter().find(|own| own.name == name);
-        found.ok_or_else(|| {
-            CatalogError::new("42704", format!("publication \"{name}\" does not exist"))
-        })
+        found
+            .ok_or_else(|| SqlError::new("42704", format!("publication \"{name}\" does not exist")))
     }
 
     // ---- for `bootstrap`, `schema_changes` and `persistence` ----

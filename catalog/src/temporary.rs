@@ -3,9 +3,10 @@
 //! The layer is never stored. Its objects are told from shared ones by their OIDs, and their rows by their table group,
 //! which belongs to one run of one node.
 
-use crate::{CatalogError, Oid, Result};
+use crate::{Oid, Result};
 use core_domain::TableId;
 use datum::defined::ARRAY_OID_OFFSET;
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,8 +48,8 @@ impl TemporaryIds {
 
     pub fn storage(&self) -> Result<TableId> {
         let number = self.tables.fetch_add(1, Ordering::Relaxed).try_into().map_err(|_| {
-            CatalogError::new("54000", "this node has used up its numbers for temporary tables")
-                .hint("Restart the node.")
+            SqlError::new("54000", "this node has used up its numbers for temporary tables")
+                .with_hint("Restart the node.")
         })?;
         Ok(TableId::new(self.group, number))
     }

@@ -49,6 +49,6 @@ pub use sql_base::Row;
 pub use sql_base::cpu::{release_worker, supervised};
 pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
-pub use sql_base::{Notice, Severity, SqlError, SqlResult};
+pub use sql_error::{Notice, Severity, SqlError, SqlResult};
 pub use system_tables::KeyUsage;
 pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

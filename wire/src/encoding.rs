@@ -30,7 +30,7 @@ pub(crate) fn convert_texts(frame: &mut Frame, encoding: Encoding) -> Result<(),
     let Some((end, _)) = ends.nth(texts - 1) else { return Ok(()) };
     let (texts, rest) = frame.body.split_at(end);
     if !texts.is_ascii() {
-        frame.body = [&encoding.decode(texts).map_err(sql_error)?, rest].concat().into();
+        frame.body = [&encoding.decode(texts)?, rest].concat().into();
     }
     Ok(())
 }

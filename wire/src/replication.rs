@@ -58,7 +58,7 @@ impl Connection {
                 match frame.tag {
                     b'd' => {
                         let feedback = Feedback::decode(frame.body)
-                            .map_err(|error| SqlError::fatal(error.sqlstate, error.message))?;
+                            .map_err(|error| SqlError::fatal(&error.sqlstate, &error.message))?;
                         is_reply_due |= feedback
                             .inspect(|own| stream.note(own))
                             .is_some_and(|own| own.wants_reply);

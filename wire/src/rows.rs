@@ -5,7 +5,7 @@
 //! other text forms go through one reused scratch string, binary forms are datum's.
 
 use crate::outgoing::{MESSAGE_BYTES_MAX, Outgoing};
-use datum::{ColumnType, Datum, DatumError, SqlType, TypeContext};
+use datum::{ColumnType, Datum, SqlType, TypeContext};
 use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
 
@@ -37,7 +37,7 @@ impl Outgoing {
             let write = || self.value(value, &column.ty.ty, binary, session);
             if let Err(error) = metering::bounded(bytes, write) {
                 self.bytes.truncate(mark - 1);
-                return Err(sql_error(error));
+                return Err(error);
             }
             if self.bytes.len() - mark > MESSAGE_BYTES_MAX {
                 break;
@@ -93,7 +93,7 @@ impl Outgoing {
             && let Err(error) = self.convert_row(mark, columns, formats)
         {
             self.bytes.truncate(mark - 1);
-            return Err(sql_error(error));
+            return Err(error);
         }
         self.end(mark)
     }
@@ -105,7 +105,7 @@ impl Outgoing {
         mark: usize,
         columns: &[ColumnDesc],
         formats: Formats<'_>,
-    ) -> Result<(), DatumError> {
+    ) -> Result<(), SqlError> {
         // After the message's length and the number of values.
         let values = self.bytes.split_off(mark + 6);
         let mut values = Body { rest: &values };
@@ -130,7 +130,7 @@ impl Outgoing {
         ty: &SqlType,
         binary: bool,
         session: &Session,
-    ) -> Result<(), DatumError> {
+    ) -> Result<(), SqlError> {
         if value.is_null() {
             self.u32(u32::MAX);
             return Ok(());
@@ -152,7 +152,7 @@ impl Outgoing {
         value: &Datum,
         ty: &SqlType,
         session: &Session,
-    ) -> Result<(), DatumError> {
+    ) -> Result<(), SqlError> {
         match value {
             Datum::Text(text) if !matches!(ty, SqlType::Xml) => {
                 self.bytes.extend_from_slice(text.as_bytes())
@@ -166,7 +166,7 @@ impl Outgoing {
                 let mut text = std::mem::take(&mut self.scratch);
                 text.clear();
                 let types = session.type_context();
-                datum::text::try_format::<DatumError>(
+                datum::text::try_format::<SqlError>(
                     &datum::reg::with_names(other, ty, &|ty, oid| session.reg_name(ty, oid)),
                     ty,
                     types,
@@ -217,12 +217,12 @@ pub fn parameters(
         values.push(match bytes {
             None => Datum::Null,
             Some(bytes) if bind.parameter_formats.is_binary(index) => {
-                let bytes = encoding.decode_binary(ty, bytes).map_err(sql_error)?;
+                let bytes = encoding.decode_binary(ty, bytes)?;
                 datum::binary::decode(&ColumnType::new(ty.clone(), -1), &bytes)
-                    .map_err(|error| incorrect_binary(sql_error(error), index))?
+                    .map_err(|error| incorrect_binary(error, index))?
             }
             Some(bytes) => {
-                let bytes = encoding.decode(bytes).map_err(sql_error)?;
+                let bytes = encoding.decode(bytes)?;
                 let text = std::str::from_utf8(&bytes)
                     .map_err(|error| not_utf8(&bytes[error.valid_up_to()..]))?;
                 text_parameter(ty, text, &context, session)?
@@ -244,9 +244,7 @@ fn text_parameter(
             if text.contains('\0') { Err(not_utf8(&[0])) } else { Ok(Datum::text(text)) }
         }
         ty if ty.contains_reg() => session.reg_value(ty, text),
-        ty => {
-            datum::text::parse(&ColumnType::new(ty.clone(), -1), text, context).map_err(sql_error)
-        }
+        ty => datum::text::parse(&ColumnType::new(ty.clone(), -1), text, context),
     }
 }
 
@@ -269,11 +267,4 @@ pub fn not_utf8(wrong: &[u8]) -> SqlError {
         "22021",
         format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")),
     )
-}
-
-pub fn sql_error(error: DatumError) -> SqlError {
-    let mut sql = SqlError::new(error.sqlstate, error.message);
-    sql.detail = error.detail;
-    sql.hint = error.hint;
-    sql
 }

@@ -3,7 +3,8 @@
 use crate::dependency::Object;
 use crate::{CatalogChange, DropBehavior, removal};
 use catalog::collation::{CollationDescriptor, Locale};
-use catalog::{CatalogError, Oid, Result};
+use catalog::{Oid, Result};
+use sql_error::SqlError;
 
 /// A statement about collations.
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ pub fn change_collation(change: &mut CatalogChange, action: &CollationChange) ->
             if change.catalog.collation_in(*schema, name).is_some() {
                 let message = format!("collation \"{name}\" already exists");
                 if !if_not_exists {
-                    return Err(CatalogError::new("42710", message));
+                    return Err(SqlError::new("42710", message));
                 }
                 change.notices_push("42710", format!("{message}, skipping"), None);
                 return Ok(());
@@ -80,7 +81,7 @@ fn expect_free_collation(change: &CatalogChange, schema: Oid, name: &str) -> Res
         return Ok(());
     }
     let schema = change.catalog.schema_name(schema).unwrap_or_default();
-    Err(CatalogError::new(
+    Err(SqlError::new(
         "42710",
         format!("collation \"{name}\" already exists in schema \"{schema}\""),
     ))

@@ -3,8 +3,9 @@
 use crate::dependency::Object;
 use crate::{CatalogChange, publication};
 use catalog::deparse::{Names, qualified};
-use catalog::{CatalogError, ColumnId, Oid, Securable, expiry, statistics};
+use catalog::{ColumnId, Oid, Securable, expiry, statistics};
 use datum::keywords::quote_identifier;
+use sql_error::SqlError;
 
 /// An object as messages name it: `constraint c on table t`.
 pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
@@ -83,10 +84,10 @@ pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
 }
 
 /// The error for dropping an object that is a part of `whole`.
-pub(crate) fn required_by(change: &CatalogChange, part: Object, whole: Object) -> CatalogError {
+pub(crate) fn required_by(change: &CatalogChange, part: Object, whole: Object) -> SqlError {
     let (part, whole) = (describe(change, part), describe(change, whole));
-    CatalogError::new("2BP01", format!("cannot drop {part} because {whole} requires it"))
-        .hint(format!("You can drop {whole} instead."))
+    SqlError::new("2BP01", format!("cannot drop {part} because {whole} requires it"))
+        .with_hint(format!("You can drop {whole} instead."))
 }
 
 /// A relation's name, qualified if the search path does not find it.

@@ -2,8 +2,9 @@
 
 use crate::CatalogChange;
 use catalog::acl::{Acl, AclItem, DefaultAcl};
-use catalog::{CatalogError, ObjectKey, Oid, Privileges, Result, Rights, Securable, temporary};
+use catalog::{ObjectKey, Oid, Privileges, Result, Rights, Securable, temporary};
 use datum::PgVersion;
+use sql_error::SqlError;
 use syntax::schema::SecurableKind;
 
 /// A GRANT or REVOKE, without its objects.
@@ -47,7 +48,7 @@ pub fn grant(
     let held =
         rights.privileges(object, &change.catalog) | rights.grantable(object, &change.catalog);
     if possible.is_empty() && !held.intersects(all) {
-        return Err(CatalogError::permission_denied(object, &change.catalog));
+        return Err(catalog::permission_denied(object, &change.catalog));
     }
     if possible.is_empty() || (wanted.is_some() && possible != asked) {
         warn_of_shortfall(change, grant, object, possible.is_empty());
@@ -74,7 +75,7 @@ pub fn grant_by_default(
     privileges: Privileges,
 ) -> Result<()> {
     if schema == temporary::TEMPORARY_SCHEMA {
-        return Err(CatalogError::unsupported("default privileges in the temporary schema"));
+        return Err(SqlError::unsupported("default privileges in the temporary schema"));
     }
     let mut default = default_acl(change, role, schema, kind).cloned().unwrap_or_else(|| {
         let (oid, database) = (change.allocate_oid(), change.database);

@@ -3,9 +3,9 @@
 use crate::{CatalogChange, grant, sequence};
 use catalog::builtin::roles::DATABASE_OWNER;
 use catalog::{
-    CatalogError, DatabaseDescriptor, ObjectKey, Oid, Result, SchemaDescriptor, Securable,
-    SystemSchema, sql_text,
+    DatabaseDescriptor, ObjectKey, Oid, Result, SchemaDescriptor, Securable, SystemSchema, sql_text,
 };
+use sql_error::SqlError;
 
 /// CREATE DATABASE: empty but for schema `public`, whatever the template was called.
 pub fn create_database(change: &mut CatalogChange, name: &str, owner: Oid) -> Result<Oid> {
@@ -37,7 +37,7 @@ pub fn create_database(change: &mut CatalogChange, name: &str, owner: Oid) -> Re
 pub fn rename_database(change: &mut CatalogChange, oid: Oid, to: &str) -> Result<()> {
     expect_free_database(change, to)?;
     if oid == change.database {
-        return Err(CatalogError::new("0A000", "current database cannot be renamed"));
+        return Err(SqlError::new("0A000", "current database cannot be renamed"));
     }
     alter_database(change, oid, |database| database.name = to.to_owned())
 }
@@ -54,7 +54,7 @@ pub fn alter_database(
     alter: impl FnOnce(&mut DatabaseDescriptor),
 ) -> Result<()> {
     let database = change.catalog.database(oid);
-    let database = database.ok_or_else(|| CatalogError::no_database(&oid.to_string()))?;
+    let database = database.ok_or_else(|| SqlError::no_database(&oid.to_string()))?;
     let mut database = DatabaseDescriptor::clone(database);
     alter(&mut database);
     change.put_database(database);
@@ -73,7 +73,7 @@ pub fn create_schema(change: &mut CatalogChange, name: &str, owner: Oid) -> Resu
 
 pub fn rename_schema(change: &mut CatalogChange, oid: Oid, to: &str) -> Result<()> {
     let schema = change.catalog.schema(oid);
-    let schema = schema.ok_or_else(|| CatalogError::no_schema(&oid.to_string()))?;
+    let schema = schema.ok_or_else(|| SqlError::no_schema(&oid.to_string()))?;
     let mut schema = SchemaDescriptor::clone(schema);
     expect_free_schema(change, to)?;
     let sequences = change.catalog.sequences().filter(|s| s.schema == oid);
@@ -90,7 +90,7 @@ pub fn rename_schema(change: &mut CatalogChange, oid: Oid, to: &str) -> Result<(
 
 pub fn set_schema_owner(change: &mut CatalogChange, oid: Oid, owner: Oid) -> Result<()> {
     let schema = change.catalog.schema(oid);
-    let schema = schema.ok_or_else(|| CatalogError::no_schema(&oid.to_string()))?;
+    let schema = schema.ok_or_else(|| SqlError::no_schema(&oid.to_string()))?;
     let mut schema = SchemaDescriptor::clone(schema);
     grant::transfer_acls(change, Securable::Schema(oid), owner);
     schema.owner = owner;
@@ -127,7 +127,7 @@ pub(crate) fn expect_free_database(change: &CatalogChange, name: &str) -> Result
     match change.catalog.database_named(name) {
         Some(_) => {
             let what = format!("database \"{name}\" already exists");
-            Err(CatalogError::new("42P04", what))
+            Err(SqlError::new("42P04", what))
         }
         None => Ok(()),
     }
@@ -136,12 +136,12 @@ pub(crate) fn expect_free_database(change: &CatalogChange, name: &str) -> Result
 fn expect_free_schema(change: &CatalogChange, name: &str) -> Result<()> {
     if change.catalog.schema_oid(change.database, name).is_some() {
         let what = format!("schema \"{name}\" already exists");
-        return Err(CatalogError::new("42P06", what));
+        return Err(SqlError::new("42P06", what));
     }
     if name.starts_with("pg_") && SystemSchema::named(name).is_none() {
         let what = format!("unacceptable schema name \"{name}\"");
         let detail = "The prefix \"pg_\" is reserved for system schemas.";
-        return Err(CatalogError::new("42939", what).detail(detail));
+        return Err(SqlError::new("42939", what).with_detail(detail));
     }
     Ok(())
 }

@@ -3,7 +3,8 @@
 use crate::CatalogChange;
 use catalog::builtin::class;
 use catalog::policy::PolicyDescriptor;
-use catalog::{CatalogError, Oid, Result, TableDescriptor};
+use catalog::{Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 use syntax::schema::PolicyCommand;
 
 /// # Errors
@@ -78,16 +79,10 @@ fn put_policy(
 ) -> Result<()> {
     match policy.command {
         PolicyCommand::Select | PolicyCommand::Delete if policy.with_check.is_some() => {
-            return Err(CatalogError::new(
-                "42601",
-                "WITH CHECK cannot be applied to SELECT or DELETE",
-            ));
+            return Err(SqlError::new("42601", "WITH CHECK cannot be applied to SELECT or DELETE"));
         }
         PolicyCommand::Insert if policy.using.is_some() => {
-            return Err(CatalogError::new(
-                "42601",
-                "only WITH CHECK expression allowed for INSERT",
-            ));
+            return Err(SqlError::new("42601", "only WITH CHECK expression allowed for INSERT"));
         }
         _ => {}
     }
@@ -95,7 +90,7 @@ fn put_policy(
     let Err(at) = policies.binary_search_by(|own| own.name.cmp(&policy.name)) else {
         let message =
             format!("policy \"{}\" for table \"{}\" already exists", policy.name, table.name);
-        return Err(CatalogError::new("42710", message));
+        return Err(SqlError::new("42710", message));
     };
     policies.insert(at, policy);
     change.put_table(table);
@@ -104,7 +99,7 @@ fn put_policy(
 
 fn position(table: &TableDescriptor, name: &str) -> Result<usize> {
     table.row_security.policies.iter().position(|own| own.name == name).ok_or_else(|| {
-        CatalogError::new(
+        SqlError::new(
             "42704",
             format!("policy \"{name}\" for table \"{}\" does not exist", table.name),
         )

@@ -4,10 +4,9 @@ use crate::{CatalogChange, namespace};
 use catalog::builtin::class;
 use catalog::definitions::{Context, Definition};
 use catalog::publication::{Action, Listing, Publication, PublishedSchema};
-use catalog::{
-    BoundSql, Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, temporary, usage,
-};
+use catalog::{BoundSql, Catalog, ColumnId, Oid, Result, TableDescriptor, temporary, usage};
 use core_domain::{Key, Span};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use syntax::schema::{ListEdit, ReplicaIdentity};
 
@@ -189,14 +188,14 @@ pub(crate) fn unpublish_schema(change: &mut CatalogChange, schema: Oid) -> Resul
 
 pub(crate) fn publication(change: &CatalogChange, oid: Oid) -> Result<Publication> {
     let found = change.catalog.publications_of(change.database).iter().find(|own| own.oid == oid);
-    found.cloned().ok_or_else(|| {
-        CatalogError::new("42704", format!("publication with OID {oid} does not exist"))
-    })
+    found
+        .cloned()
+        .ok_or_else(|| SqlError::new("42704", format!("publication with OID {oid} does not exist")))
 }
 
 fn free_publication_name(change: &CatalogChange, name: &str) -> Result<String> {
     match change.catalog.publication_named(change.database, name) {
-        Ok(_) => Err(CatalogError::new("42710", format!("publication \"{name}\" already exists"))),
+        Ok(_) => Err(SqlError::new("42710", format!("publication \"{name}\" already exists"))),
         Err(_) => Ok(name.to_owned()),
     }
 }
@@ -209,7 +208,7 @@ fn edit_objects(
 ) -> Result<Publication> {
     if publication.has_all_tables {
         let message = format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
-        return Err(CatalogError::new("55000", message));
+        return Err(SqlError::new("55000", message));
     }
     match edit {
         ListEdit::Add => add_objects(change, publication, objects),
@@ -232,7 +231,7 @@ fn add_objects(
     let duplicate = |kind: &str, name: &str| {
         let message =
             format!("{kind} \"{name}\" is already member of publication \"{}\"", publication.name);
-        Err(CatalogError::new("42710", message))
+        Err(SqlError::new("42710", message))
     };
     for new in &objects.tables {
         let mut table = change.edit_table(new.table)?;
@@ -256,7 +255,7 @@ fn add_objects(
     for &schema in &objects.schemas {
         let name = change.catalog.schema_name(schema).unwrap_or_default();
         if change.catalog.schema(schema).is_none() || temporary::is_temporary(schema) {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "22023",
                 format!("cannot add schema \"{name}\" to publication"),
             ));
@@ -277,11 +276,11 @@ fn remove_objects(
     for old in &objects.tables {
         if old.filter.is_some() || !old.columns.is_empty() {
             let message = "cannot use a WHERE clause or a column list when removing a table from a publication";
-            return Err(CatalogError::new("42601", message));
+            return Err(SqlError::new("42601", message));
         }
         let table = change.table(old.table)?;
         if table.listing(publication.oid).is_none() {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42704",
                 format!("relation \"{}\" is not part of the publication", table.name),
             ));
@@ -291,7 +290,7 @@ fn remove_objects(
     for &schema in &objects.schemas {
         let Some(at) = publication.schemas.iter().position(|own| own.schema == schema) else {
             let name = change.catalog.schema_name(schema).unwrap_or_default();
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42704",
                 format!("tables from schema \"{name}\" are not part of the publication"),
             ));
@@ -306,8 +305,8 @@ fn refuse_routines(change: &CatalogChange, table: &TableDescriptor, sql: &str) -
     let definition = Definition { sql, context: Context::Row(Some(table)) };
     let used = usage::objects_used(&change.catalog, table.database, definition, change.call_finder);
     if used.iter().any(|oid| change.catalog.routine(*oid).is_some()) {
-        return Err(CatalogError::new("0A000", "invalid publication WHERE expression")
-            .detail("User-defined or built-in mutable functions are not allowed."));
+        return Err(SqlError::new("0A000", "invalid publication WHERE expression")
+            .with_detail("User-defined or built-in mutable functions are not allowed."));
     }
     Ok(())
 }
@@ -328,11 +327,11 @@ fn check_listings(change: &CatalogChange, publication: &Publication) -> Result<(
             continue;
         };
         let what = if has_list { "column list" } else { "publication WHERE clause" };
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "22023",
             format!("cannot use {what} for relation \"{}\"", table.name),
         )
-        .detail(why));
+        .with_detail(why));
     }
     Ok(())
 }
@@ -345,7 +344,7 @@ pub fn boolean_option(name: &str, value: &str) -> Result<bool> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "on" | "1" => Ok(true),
         "false" | "off" | "0" => Ok(false),
-        _ => Err(CatalogError::new("42601", format!("{name} requires a Boolean value"))),
+        _ => Err(SqlError::new("42601", format!("{name} requires a Boolean value"))),
     }
 }
 
@@ -360,7 +359,7 @@ fn listed_tables(catalog: &Catalog, publication: Oid) -> Vec<Oid> {
 fn with_options(mut publication: Publication, options: &[(String, String)]) -> Result<Publication> {
     for (name, value) in options {
         let invalid = |value: &str| {
-            CatalogError::new(
+            SqlError::new(
                 "42601",
                 format!("unrecognized value for publication option \"{name}\": \"{value}\""),
             )
@@ -384,7 +383,7 @@ fn with_options(mut publication: Publication, options: &[(String, String)]) -> R
             }
             ("publish_generated_columns", _) => return Err(invalid(value)),
             _ => {
-                return Err(CatalogError::new(
+                return Err(SqlError::new(
                     "42601",
                     format!("unrecognized publication parameter: \"{name}\""),
                 ));
@@ -398,15 +397,15 @@ fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
     let mut ids = BTreeSet::new();
     for name in names {
         let (_, column) =
-            table.column_named(name).ok_or_else(|| CatalogError::no_column(name, &table.name))?;
+            table.column_named(name).ok_or_else(|| SqlError::no_column(name, &table.name))?;
         if column.is_virtual() {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42P10",
                 format!("cannot use virtual generated column \"{name}\" in a publication"),
             ));
         }
         if !ids.insert(column.id) {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42710",
                 format!("duplicate column \"{name}\" in publication column list"),
             ));
@@ -417,7 +416,7 @@ fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
 
 fn identity_index(table: &TableDescriptor, name: &str) -> Result<Oid> {
     let Some(index) = table.indexes.iter().find(|own| own.name == name) else {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "42704",
             format!("index \"{name}\" for table \"{}\" does not exist", table.name),
         ));
@@ -430,13 +429,13 @@ fn identity_index(table: &TableDescriptor, name: &str) -> Result<Oid> {
         (!index.is_valid(), "0A000", "invalid"),
     ];
     if let Some((_, sqlstate, kind)) = flaws.into_iter().find(|(applies, ..)| *applies) {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             sqlstate,
             format!("cannot use {kind} index \"{name}\" as replica identity"),
         ));
     }
     match index.key_columns().filter_map(|id| table.column(id)).find(|column| !column.not_null) {
-        Some(column) => Err(CatalogError::new(
+        Some(column) => Err(SqlError::new(
             "42809",
             format!(
                 "index \"{name}\" cannot be used as replica identity because column \"{}\" is nullable",

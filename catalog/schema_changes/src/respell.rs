@@ -6,8 +6,9 @@ use catalog::extension::Extension;
 use catalog::snapshot::references::{self, Holders};
 use catalog::snapshot::session_layer;
 use catalog::types::{TypeDescriptor, TypeKind};
-use catalog::{BoundSql, Catalog, CatalogError, ObjectKey, Oid, Result, difference};
+use catalog::{BoundSql, Catalog, ObjectKey, Oid, Result, difference};
 use datum::ColumnType;
+use sql_error::SqlError;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -77,7 +78,7 @@ pub fn respell_definitions(
             let name =
                 change.catalog.type_place(change.database, oid).map_or("", |place| place.name);
             let name = change.catalog.routine(oid).map_or(name, |routine| &routine.name);
-            Err(CatalogError::unsupported(format_args!(
+            Err(SqlError::unsupported(format_args!(
                 "this change, which would break the definition of \"{name}\","
             )))
         }

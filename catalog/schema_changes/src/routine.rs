@@ -3,7 +3,8 @@
 use crate::{CatalogChange, describe, grant};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::routine::{Parameter, RoutineDescriptor, RoutineKind};
-use catalog::{CatalogError, ObjectKey, Oid, Result, Securable};
+use catalog::{ObjectKey, Oid, Result, Securable};
+use sql_error::SqlError;
 
 /// # Errors
 /// 42723 if the signature is taken; 42809 or 42P13 for a replacement that would break existing calls.
@@ -28,16 +29,16 @@ pub fn create_routine(
     };
     if old.is_syntax() {
         let message = format!("{} {} already exists", old.kind.word(), old.name);
-        return Err(CatalogError::new("42723", message));
+        return Err(SqlError::new("42723", message));
     }
     if !or_replace {
         let message = format!("function \"{}\" already exists with same argument types", new.name);
-        return Err(CatalogError::new("42723", message));
+        return Err(SqlError::new("42723", message));
     }
     check_same_kind(old, &new)?;
     check_replacement(old, &new).map_err(|error| {
         let kind = old.kind.word().to_uppercase();
-        error.hint(format!(
+        error.with_hint(format!(
             "Use DROP {kind} {} first.",
             old.signature(&change.catalog, describe::names(change))
         ))
@@ -56,7 +57,7 @@ pub fn alter_routine(
     oid: Oid,
     alter: impl FnOnce(&mut RoutineDescriptor),
 ) -> Result<()> {
-    let missing = || CatalogError::new("42883", format!("function with OID {oid} does not exist"));
+    let missing = || SqlError::new("42883", format!("function with OID {oid} does not exist"));
     let mut routine = RoutineDescriptor::clone(change.catalog.routine(oid).ok_or_else(missing)?);
     let owner = routine.owner;
     alter(&mut routine);
@@ -70,7 +71,7 @@ pub fn alter_routine(
         let (name, types) = (&routine.name, types.join(", "));
         let schema = change.catalog.schema_name(routine.schema).unwrap_or_default();
         let message = format!("function {name}({types}) already exists in schema \"{schema}\"");
-        return Err(CatalogError::new("42723", message));
+        return Err(SqlError::new("42723", message));
     }
     if routine.owner != owner {
         grant::transfer_acls(change, Securable::Routine(oid), routine.owner);
@@ -107,13 +108,13 @@ fn check_same_kind(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(
         RoutineKind::Operator(_) => "an operator",
         RoutineKind::Cast(_) => "a cast",
     };
-    Err(CatalogError::new("42809", "cannot change routine kind")
-        .detail(format!("\"{}\" is {kind}.", old.name)))
+    Err(SqlError::new("42809", "cannot change routine kind")
+        .with_detail(format!("\"{}\" is {kind}.", old.name)))
 }
 
 fn check_replacement(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<()> {
     const RETURN_TYPE: &str = "cannot change return type of existing function";
-    let invalid = |message: &str| CatalogError::new("42P13", message);
+    let invalid = |message: &str| SqlError::new("42P13", message);
     if (old.returns.oid(), old.returns_set) != (new.returns.oid(), new.returns_set) {
         return Err(invalid(match old.is_procedure() {
             true => "cannot change whether a procedure has output parameters",
@@ -124,7 +125,9 @@ fn check_replacement(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result
     if old.returns.oid() == datum::SqlType::Record.oid()
         && old.outputs().map(column).ne(new.outputs().map(column))
     {
-        return Err(invalid(RETURN_TYPE).detail("Row type defined by OUT parameters is different."));
+        return Err(
+            invalid(RETURN_TYPE).with_detail("Row type defined by OUT parameters is different.")
+        );
     }
     for (was, is) in old.inputs().zip(new.inputs()) {
         if let Some(name) = was.name.as_ref().filter(|_| was.name != is.name) {

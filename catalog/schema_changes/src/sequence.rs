@@ -2,8 +2,9 @@
 
 use crate::{CatalogChange, NewSequence, SequenceOptions, grant};
 use catalog::snapshot::references::{self, Reference};
-use catalog::{CatalogError, ColumnId, Oid, Result, Securable, SequenceDescriptor, sql_text};
+use catalog::{ColumnId, Oid, Result, Securable, SequenceDescriptor, sql_text};
 use datum::SqlType;
+use sql_error::SqlError;
 
 pub fn create_sequence(change: &mut CatalogChange, new: NewSequence) -> Result<Oid> {
     change.expect_schema(new.schema, &new.name)?;
@@ -81,10 +82,10 @@ fn owning_column(change: &CatalogChange, table: Oid, column: &str) -> Result<(Oi
     let table = change.catalog.table(table);
     let table = table.ok_or_else(|| {
         let what = "sequence must be owned by a column of a table";
-        CatalogError::new("42809", what)
+        SqlError::new("42809", what)
     })?;
     let found = table.column_named(column).map(|(_, c)| c.id);
-    let column = found.ok_or_else(|| CatalogError::no_column(column, &table.name))?;
+    let column = found.ok_or_else(|| SqlError::no_column(column, &table.name))?;
     Ok((table.oid, column))
 }
 
@@ -121,13 +122,13 @@ fn limits(ty: &SqlType) -> Result<(i64, i64)> {
         SqlType::Int8 => Ok((i64::MIN, i64::MAX)),
         _ => {
             let what = "sequence type must be smallint, integer, or bigint";
-            Err(CatalogError::new("22023", what))
+            Err(SqlError::new("22023", what))
         }
     }
 }
 
-fn invalid(what: String) -> CatalogError {
-    CatalogError::new("22023", what)
+fn invalid(what: String) -> SqlError {
+    SqlError::new("22023", what)
 }
 
 fn apply_options(

@@ -5,9 +5,10 @@ use crate::{CatalogChange, grant, namespace};
 use catalog::builtin::class;
 use catalog::snapshot::acls::is_initial_schema;
 use catalog::usage::CallFinder;
-use catalog::{Catalog, CatalogError, Oid, Result, Securable};
+use catalog::{Catalog, Oid, Result, Securable};
 use core_domain::TableId;
 use core_domain::planted::{PlantedBug, is_planted};
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ pub fn copy_database(
     namespace::expect_free_database(change, name)?;
     let catalog = Arc::new(change.catalog.clone()).without_temporary();
     let original = catalog.database(template);
-    let original = original.ok_or_else(|| CatalogError::no_database(&template.to_string()))?;
+    let original = original.ok_or_else(|| SqlError::no_database(&template.to_string()))?;
     let selection =
         Selection::Database { name: original.name.clone(), new_name: Some(name.to_owned()) };
     let mut source = Source::new(&catalog, &selection, &[], true, finder)?;

@@ -7,11 +7,12 @@ use catalog::conflict::RESOLUTION;
 use catalog::snapshot::session_layer;
 use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
 use catalog::{
-    Catalog, CatalogError, Dependency, ObjectKey, Oid, Result, SchemaDescriptor, TableDescriptor,
-    options, placement, usage,
+    Catalog, Dependency, ObjectKey, Oid, Result, SchemaDescriptor, TableDescriptor, options,
+    placement, usage,
 };
 use core_domain::TableId;
 use datum::ColumnType;
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::schema::OnCommit;
 
@@ -36,10 +37,10 @@ pub fn run_on_commit(
     {
         return Ok(());
     }
-    table::truncate(change, &emptied, false, false).map_err(|error| CatalogError {
-        message: "unsupported ON COMMIT and foreign key combination".to_owned(),
-        hint: None,
-        ..error
+    table::truncate(change, &emptied, false, false).map_err(|mut error| {
+        error.message = "unsupported ON COMMIT and foreign key combination".to_owned();
+        error.hint = None;
+        error
     })
 }
 
@@ -78,9 +79,7 @@ pub fn check_persistence(change: &CatalogChange) -> Result<()> {
                 check_place(oid, view.schema)?;
                 check_types(oid, view.columns.iter().map(|column| &column.ty))?;
                 if !is_temporary(oid) && uses_temporary(&view.dependencies) {
-                    return Err(CatalogError::unsupported(
-                        "a permanent view of temporary relations",
-                    ));
+                    return Err(SqlError::unsupported("a permanent view of temporary relations"));
                 }
             }
             ObjectKey::Sequence(oid) => {
@@ -103,12 +102,12 @@ pub fn check_persistence(change: &CatalogChange) -> Result<()> {
             && !key.is_temporary()
             && named_by(change, *key).into_iter().any(is_temporary)
         {
-            return Err(CatalogError::unsupported(
+            return Err(SqlError::unsupported(
                 "a temporary function or relation in the definition of a permanent object",
             ));
         }
         if change.is_local && !key.is_temporary() {
-            return Err(CatalogError::unsupported(
+            return Err(SqlError::unsupported(
                 "changing temporary and permanent objects in this statement",
             ));
         }
@@ -179,23 +178,23 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
     options::check_combinations(table)?;
     if table.foreign_keys().any(|(_, key)| is_temporary(key.referenced_table) != is_own) {
         let kind = if is_own { "temporary" } else { "permanent" };
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "42P16",
             format!("constraints on {kind} tables may reference only {kind} tables"),
         ));
     }
     if table.materialized.as_ref().is_some_and(|view| is_own || uses_temporary(&view.dependencies))
     {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "0A000",
             "materialized views must not use temporary tables or views",
         ));
     }
     if is_own && table.options.iter().any(|(name, _)| name == RESOLUTION) {
-        return Err(CatalogError::unsupported("conflict_resolution on a temporary table"));
+        return Err(SqlError::unsupported("conflict_resolution on a temporary table"));
     }
     if is_own && table.options.iter().any(|(name, _)| placement::is_placement(name)) {
-        return Err(CatalogError::unsupported("a placement rule on a temporary table"));
+        return Err(SqlError::unsupported("a placement rule on a temporary table"));
     }
     if !is_own
         && table
@@ -204,7 +203,7 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
             .flat_map(|column| &column.default_sequences)
             .any(|oid| is_temporary(*oid))
     {
-        return Err(CatalogError::unsupported(
+        return Err(SqlError::unsupported(
             "a temporary sequence in the default of a permanent table",
         ));
     }
@@ -216,16 +215,16 @@ fn check_place(relation: Oid, container: Oid) -> Result<()> {
     match is_temporary(relation) == is_temporary(container) {
         true => Ok(()),
         false => {
-            Err(CatalogError::new("0A000", "cannot move objects into or out of temporary schemas"))
+            Err(SqlError::new("0A000", "cannot move objects into or out of temporary schemas"))
         }
     }
 }
 
 fn check_types<'a>(user: Oid, mut types: impl Iterator<Item = &'a ColumnType>) -> Result<()> {
     match !is_temporary(user) && types.any(|ty| ty.defined_oid().is_some_and(is_temporary)) {
-        true => Err(CatalogError::unsupported(
-            "the row type of a temporary relation in a permanent object",
-        )),
+        true => {
+            Err(SqlError::unsupported("the row type of a temporary relation in a permanent object"))
+        }
         false => Ok(()),
     }
 }

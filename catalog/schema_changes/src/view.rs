@@ -1,7 +1,8 @@
 //! Views.
 
 use crate::{CatalogChange, NewView, grant, types};
-use catalog::{CatalogError, Oid, Relation, Result, Securable, ViewDescriptor};
+use catalog::{Oid, Relation, Result, Securable, ViewDescriptor};
+use sql_error::SqlError;
 use syntax::schema::ViewOptions;
 
 /// CREATE [OR REPLACE] VIEW.
@@ -10,12 +11,12 @@ pub fn create_view(change: &mut CatalogChange, new: NewView) -> Result<Oid> {
     let existing = match change.catalog.relation(new.schema, &new.name) {
         None => None,
         Some(_) if !new.or_replace => {
-            return Err(CatalogError::duplicate_relation(&new.name));
+            return Err(SqlError::duplicate_relation(&new.name));
         }
         Some(Relation::View(view)) => Some(view.clone()),
         Some(other) => {
             let what = format!("\"{}\" is not a view", other.name());
-            return Err(CatalogError::new("42809", what));
+            return Err(SqlError::new("42809", what));
         }
     };
     let mut view = ViewDescriptor {
@@ -69,10 +70,10 @@ pub(crate) fn rename_view_column(
 ) -> Result<()> {
     let mut view = change.edit_view(oid)?;
     let position = |name: &str| view.columns.iter().position(|column| column.name == name);
-    let at = position(from).ok_or_else(|| CatalogError::no_column(from, &view.name))?;
+    let at = position(from).ok_or_else(|| SqlError::no_column(from, &view.name))?;
     if position(to).is_some() {
         let what = format!("column \"{to}\" of relation \"{}\" already exists", view.name);
-        return Err(CatalogError::new("42701", what));
+        return Err(SqlError::new("42701", what));
     }
     to.clone_into(&mut view.columns[at].name);
     change.put_view(view);
@@ -81,7 +82,7 @@ pub(crate) fn rename_view_column(
 
 fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {
     if new.columns.len() < old.columns.len() {
-        return Err(CatalogError::new("42P16", "cannot drop columns from view"));
+        return Err(SqlError::new("42P16", "cannot drop columns from view"));
     }
     for (was, is) in old.columns.iter().zip(&new.columns) {
         if was.name != is.name {
@@ -89,12 +90,12 @@ fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {
                 format!("cannot change name of view column \"{}\" to \"{}\"", was.name, is.name);
             let hint =
                 "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.";
-            return Err(CatalogError::new("42P16", what).hint(hint));
+            return Err(SqlError::new("42P16", what).with_hint(hint));
         }
         // Views of earlier releases have not recorded theirs.
         if was.collation.is_some() && was.ty == is.ty && was.collation != is.collation {
             let what = format!("cannot change collation of view column \"{}\"", was.name);
-            return Err(CatalogError::new("42P16", what));
+            return Err(SqlError::new("42P16", what));
         }
         if was.ty != is.ty {
             let what = format!(
@@ -103,7 +104,7 @@ fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {
                 was.ty.name(),
                 is.ty.name()
             );
-            return Err(CatalogError::new("42P16", what));
+            return Err(SqlError::new("42P16", what));
         }
     }
     Ok(())

@@ -7,8 +7,9 @@
 //! ```
 
 use super::{Conflict, Verdict};
-use crate::{CatalogError, Result};
+use crate::Result;
 use datum::{Datum, Numeric, SqlType};
+use sql_error::SqlError;
 
 /// How two changes of one column become one. NULL counts as nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +89,7 @@ fn add_difference(their: &Datum, our: &Datum, before: &Datum) -> Result<Datum> {
         _ => Numeric::new(0, 0),
     };
     let sum = whole(their) + whole(our) - whole(before);
-    let out_of_range = |_| CatalogError::new("22003", "a merged sum is out of range");
+    let out_of_range = |_| SqlError::new("22003", "a merged sum is out of range");
     Ok(match (our, their) {
         (Datum::Numeric(_), _) | (_, Datum::Numeric(_)) => {
             Datum::Numeric(exact(their).add(&exact(our).sub(&exact(before))))

@@ -13,8 +13,9 @@ mod strategies;
 
 pub use merge::{Merge, merge_columns};
 
-use crate::{CatalogError, Result, RowKey, TableDescriptor};
-use datum::{Datum, DatumError, typmod};
+use crate::{Result, RowKey, TableDescriptor};
+use datum::{Datum, typmod};
+use sql_error::SqlError;
 use std::fmt::Debug;
 use strategies::{MergeColumns, STRATEGIES};
 
@@ -55,7 +56,7 @@ impl Verdict {
         let fitted = columns.map(|(value, column)| typmod::apply(value, &column.ty, false));
         match fitted.collect() {
             Ok(row) => Ok(Verdict::Merged(row)),
-            Err(DatumError { sqlstate, message, .. }) => Err(CatalogError::new(sqlstate, message)),
+            Err(error) => Err(SqlError::new(&error.sqlstate, &error.message)),
         }
     }
 }
@@ -109,25 +110,22 @@ impl Resolution {
     /// 22023 for values that are none, 42703 for a column that is none, 0A000 for what a column's type cannot do.
     pub fn of(table: &TableDescriptor) -> Result<Option<Self>> {
         let invalid = |name: &str, value: &str| {
-            CatalogError::new("22023", format!("invalid value for option \"{name}\": \"{value}\""))
+            SqlError::new("22023", format!("invalid value for option \"{name}\": \"{value}\""))
         };
         let mut merges = vec![None; table.columns.len()];
         for (name, value) in &table.options.plain {
             let Some(column) = name.strip_prefix(MERGE) else { continue };
             let (ordinal, of) = table
                 .column_named(column)
-                .ok_or_else(|| CatalogError::no_column(column, &table.name))?;
+                .ok_or_else(|| SqlError::no_column(column, &table.name))?;
             let merge = Merge::parse(value).ok_or_else(|| invalid(name, value))?;
             if !merge.takes(&of.ty.ty) {
                 let what =
                     format_args!("merge = '{value}' on a column of type {}", of.ty.ty.name());
-                return Err(CatalogError::unsupported(what));
+                return Err(SqlError::unsupported(what));
             }
             if table.row_key_ordinals().contains(&ordinal) {
-                return Err(CatalogError::new(
-                    "22023",
-                    format!("\"{name}\" is of the primary key"),
-                ));
+                return Err(SqlError::new("22023", format!("\"{name}\" is of the primary key")));
             }
             merges[ordinal] = Some(merge);
         }
@@ -143,7 +141,7 @@ impl Resolution {
         if merges_columns && strategy.is_none_or(|strategy| strategy.name() != MergeColumns.name())
         {
             let message = "merge options need conflict_resolution = 'merge_columns'";
-            return Err(CatalogError::new("22023", message));
+            return Err(SqlError::new("22023", message));
         }
         let Some(strategy) = strategy else { return Ok(None) };
         if table.row_key() == RowKey::Hidden {

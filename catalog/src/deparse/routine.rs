@@ -3,9 +3,10 @@
 use super::{Names, qualified, quote_literal};
 use crate::descriptor::definitions::{Context, Definition};
 use crate::descriptor::routine::{Parameter, RoutineDescriptor, RoutineType};
-use crate::{Catalog, CatalogError, Oid, Result};
+use crate::{Catalog, Oid, Result};
 use datum::SqlType;
 use datum::keywords::quote_identifier;
+use sql_error::SqlError;
 use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 const DEFAULT_COST: f32 = 100.0;
@@ -78,7 +79,7 @@ pub fn definition(
     routine: &RoutineDescriptor,
 ) -> Result<String> {
     if routine.aggregate().is_some() {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "42809",
             format!("\"{}\" is an aggregate function", routine.name),
         ));

@@ -2,7 +2,8 @@
 
 use super::table_options::boolean;
 use crate::temporary::is_temporary;
-use crate::{BoundSql, CatalogError, Result, TableDescriptor};
+use crate::{BoundSql, Result, TableDescriptor};
+use sql_error::SqlError;
 
 pub const EXPRESSION: &str = "ttl_expiration_expression";
 pub(crate) const PAUSE: &str = "ttl_pause";
@@ -40,9 +41,7 @@ impl TableDescriptor {
 /// 0A000 for a table that no job can delete from.
 pub(crate) fn check(table: &TableDescriptor) -> Result<()> {
     if table.has_expiry_options() && (is_temporary(table.oid) || table.materialized.is_some()) {
-        return Err(CatalogError::unsupported(
-            "expiry in a temporary table or a materialized view",
-        ));
+        return Err(SqlError::unsupported("expiry in a temporary table or a materialized view"));
     }
     Ok(())
 }

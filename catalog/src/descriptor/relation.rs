@@ -3,11 +3,11 @@
 use super::table::column_type_serde;
 use super::trigger::TriggerDescriptor;
 use crate::{
-    BoundSql, CatalogError, ColumnId, IndexDescriptor, Oid, Result, TableDescriptor, VirtualTable,
-    builtin,
+    BoundSql, ColumnId, IndexDescriptor, Oid, Result, TableDescriptor, VirtualTable, builtin,
 };
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::schema::ViewOptions;
 
@@ -49,7 +49,7 @@ impl SequenceDescriptor {
         } else {
             return Ok(());
         };
-        Err(CatalogError::new("22023", format!("{clause} value ({value}) cannot be {problem}")))
+        Err(SqlError::new("22023", format!("{clause} value ({value}) cannot be {problem}")))
     }
 }
 

@@ -2,8 +2,9 @@
 
 use super::{load_one, split_key};
 use crate::snapshot::link;
-use crate::{Catalog, CatalogError, CommentKey, ObjectKey, Oid, Result, Securable, difference};
+use crate::{Catalog, CommentKey, ObjectKey, Oid, Result, Securable, difference};
 use core_domain::{Key, Value};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 /// This catalog after `records` were written, each key at most once. `None` deletes a key. The counters may be among
@@ -22,7 +23,7 @@ pub fn with_records(
             (Some(value), _) => load_one(&mut catalog, &key, &value)?,
             (None, Some(object)) => object.remove_from(&mut catalog),
             (None, None) => {
-                return Err(CatalogError::corrupt(format_args!("deleted key {key}")));
+                return Err(SqlError::corrupt_catalog(format_args!("deleted key {key}")));
             }
         }
         if let Some(ObjectKey::Acl(Securable::Routine(_))) = object {

@@ -2,7 +2,8 @@
 
 use crate::descriptor::acl::{Acl, AclItem, LETTERS, PUBLIC};
 use crate::snapshot::role_graph;
-use crate::{Catalog, CatalogError, Oid, Privileges, Result};
+use crate::{Catalog, Oid, Privileges, Result};
+use sql_error::SqlError;
 
 impl Acl {
     /// # Errors
@@ -10,10 +11,7 @@ impl Acl {
     pub fn grant(&mut self, item: AclItem, owner: Oid, catalog: &Catalog) -> Result<()> {
         if !item.grantable.is_empty() {
             if item.grantee == PUBLIC {
-                return Err(CatalogError::new(
-                    "0LP01",
-                    "grant options can only be granted to roles",
-                ));
+                return Err(SqlError::new("0LP01", "grant options can only be granted to roles"));
             }
             // Two roles that had the option from each other would keep it for ever.
             let mut without = self.clone();
@@ -21,7 +19,7 @@ impl Acl {
             let grantor = role_graph::inherited_roles(catalog, item.grantor);
             if !without.grantable_by(&grantor, owner).contains(item.grantable) {
                 let message = "grant options cannot be granted back to your own grantor";
-                return Err(CatalogError::new("0LP01", message));
+                return Err(SqlError::new("0LP01", message));
             }
         }
         self.add(item);
@@ -51,8 +49,8 @@ impl Acl {
                 |own: &&AclItem| own.grantor == item.grantee && own.privileges.intersects(lost);
             for dependent in self.items.iter().filter(is_dependent) {
                 if !cascade {
-                    return Err(CatalogError::new("2BP01", "dependent privileges exist")
-                        .hint("Use CASCADE to revoke them too."));
+                    return Err(SqlError::new("2BP01", "dependent privileges exist")
+                        .with_hint("Use CASCADE to revoke them too."));
                 }
                 pending.push(AclItem { privileges: lost, grantable: lost, ..*dependent });
             }

@@ -18,5 +18,5 @@ mod rights;
 mod triggers;
 
 pub use grants::RoleGrants;
-pub use rights::Rights;
+pub use rights::{Rights, permission_denied};
 pub use triggers::{owners_in_trigger, trigger_authors};

@@ -5,10 +5,11 @@ use crate::builtin::roles::{
 };
 use crate::snapshot::role_graph::{self, is_among, may_set_role};
 use crate::{
-    Catalog, CatalogError, ColumnId, Oid, Privileges, Result, RoleDescriptor, Securable,
-    TableDescriptor, keys, temporary,
+    Catalog, ColumnId, Oid, Privileges, Result, RoleDescriptor, Securable, TableDescriptor, keys,
+    temporary,
 };
 use core_domain::Key;
+use sql_error::SqlError;
 use syntax::schema::SecurableKind;
 
 /// A role with its memberships worked out. It is valid for the catalog that it was made from.
@@ -204,7 +205,7 @@ impl Rights {
     pub fn require(&self, wanted: Privileges, object: Securable, catalog: &Catalog) -> Result<()> {
         match self.has(wanted, object, catalog) {
             true => Ok(()),
-            false => Err(CatalogError::permission_denied(object, catalog)),
+            false => Err(crate::permission_denied(object, catalog)),
         }
     }
 
@@ -215,7 +216,7 @@ impl Rights {
             return Ok(());
         }
         let (kind, name) = catalog.describe(object);
-        Err(CatalogError::new("42501", format!("must be owner of {kind} {name}")))
+        Err(SqlError::new("42501", format!("must be owner of {kind} {name}")))
     }
 
     /// `action` completes "must be superuser to".
@@ -225,7 +226,7 @@ impl Rights {
     pub fn require_superuser(&self, action: &str) -> Result<()> {
         match self.is_unrestricted() {
             true => Ok(()),
-            false => Err(CatalogError::new("42501", format!("must be superuser to {action}"))),
+            false => Err(SqlError::new("42501", format!("must be superuser to {action}"))),
         }
     }
 
@@ -264,9 +265,7 @@ impl Rights {
     }
 }
 
-impl CatalogError {
-    pub fn permission_denied(object: Securable, catalog: &Catalog) -> Self {
-        let (kind, name) = catalog.describe(object);
-        Self::new("42501", format!("permission denied for {kind} {name}"))
-    }
+pub fn permission_denied(object: Securable, catalog: &Catalog) -> SqlError {
+    let (kind, name) = catalog.describe(object);
+    SqlError::new("42501", format!("permission denied for {kind} {name}"))
 }

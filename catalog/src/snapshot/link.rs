@@ -6,9 +6,10 @@ use crate::descriptor::routine::RoutineDescriptor;
 use crate::descriptor::types::{
     Label, TypeDescriptor, TypeKind, contains_any_type, defined, is_linked,
 };
-use crate::{Catalog, CatalogError, ObjectKey, Oid, Result, TableDescriptor, ViewDescriptor};
+use crate::{Catalog, ObjectKey, Oid, Result, TableDescriptor, ViewDescriptor};
 use datum::defined::{DefinedKind, EnumLabel};
 use datum::{ColumnType, DefinedRange, Domain, RangeType, SqlType};
+use sql_error::SqlError;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -197,12 +198,12 @@ impl Linker<'_> {
             }
             None => catalog
                 .row_columns(oid)
-                .ok_or_else(|| CatalogError::corrupt(format_args!("type {oid} is missing")))?,
+                .ok_or_else(|| SqlError::corrupt_catalog(format_args!("type {oid} is missing")))?,
         };
-        let too_complex = || CatalogError::new("54001", format!("type {name} is too complex"));
+        let too_complex = || SqlError::new("54001", format!("type {name} is too complex"));
         if self.open.contains(&oid) {
             let message = format!("composite type {name} cannot be made a member of itself");
-            return Err(CatalogError::new("42P16", message));
+            return Err(SqlError::new("42P16", message));
         }
         if self.open.len() > DEPTH_MAX {
             return Err(too_complex());
@@ -234,7 +235,7 @@ impl Linker<'_> {
             Some((TypeKind::Range(range), _)) => {
                 let multirange_oid = range.multirange;
                 let missing =
-                    || CatalogError::corrupt(format_args!("type {multirange_oid} is missing"));
+                    || SqlError::corrupt_catalog(format_args!("type {multirange_oid} is missing"));
                 let multirange_name =
                     catalog.defined_type(multirange_oid).ok_or_else(missing)?.name.clone();
                 let (name, element) = (name.to_owned(), inner[0].ty.ty.clone());
@@ -244,7 +245,9 @@ impl Linker<'_> {
             Some((TypeKind::Multirange(_), _)) => match &inner[0].ty.ty {
                 SqlType::Range(range) => SqlType::Multirange(range.clone()).into(),
                 other => {
-                    return Err(CatalogError::corrupt(format_args!("{other} is no range type")));
+                    return Err(SqlError::corrupt_catalog(format_args!(
+                        "{other} is no range type"
+                    )));
                 }
             },
             Some((TypeKind::Composite(_), _)) | None => {

@@ -13,11 +13,12 @@
 
 use super::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use crate::descriptor::table::column_type_serde;
-use crate::{CatalogError, ColumnId, Result};
+use crate::{ColumnId, Result};
 use bytes::Bytes;
 use core_domain::{Key, Span, TableId, Timestamp, Value, record};
 use datum::{ColumnType, Datum, SqlType, codec};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 const STAMPS: &str = "statistics/stamp/";
@@ -41,9 +42,9 @@ pub fn record_key(table: TableId) -> Key {
 pub fn decode_stamp(key: &Key, value: &[u8]) -> Result<(TableId, Timestamp)> {
     let digits = key.as_slice().get(1 + STAMPS.len()..).and_then(|d| std::str::from_utf8(d).ok());
     let Some(table) = digits.and_then(|digits| digits.parse().ok()) else {
-        return Err(CatalogError::corrupt(format_args!("unexpected key {key}")));
+        return Err(SqlError::corrupt_catalog(format_args!("unexpected key {key}")));
     };
-    Ok((TableId::from_u64(table), record::decode(key, value).map_err(CatalogError::corrupt)?))
+    Ok((TableId::from_u64(table), record::decode(key, value).map_err(SqlError::corrupt_catalog)?))
 }
 
 /// The stamp and the record.
@@ -84,7 +85,8 @@ pub fn encode(analysis: &Analysis) -> [(Key, Value); 2] {
 /// # Errors
 /// XX001 for bytes that [`encode`] did not write.
 pub fn decode(table: TableId, value: &[u8]) -> Result<Analysis> {
-    let stored: Record = record::decode(record_key(table), value).map_err(CatalogError::corrupt)?;
+    let stored: Record =
+        record::decode(record_key(table), value).map_err(SqlError::corrupt_catalog)?;
     let columns = stored.columns.iter().map(Column::statistics).collect::<Result<_>>()?;
     let groups = stored.groups.iter().map(|group| group.statistics(&stored.columns));
     let groups = groups.collect::<Result<_>>()?;
@@ -141,7 +143,7 @@ impl Column {
     fn ty(&self) -> Result<ColumnType> {
         let Some(bytes) = &self.defined else { return Ok(self.ty.clone()) };
         let ty = codec::read_type(&mut &bytes[..])
-            .ok_or_else(|| CatalogError::corrupt("statistics: a type"))?;
+            .ok_or_else(|| SqlError::corrupt_catalog("statistics: a type"))?;
         Ok(ty.into())
     }
 
@@ -174,7 +176,7 @@ impl Group {
     fn statistics(&self, columns: &[Column]) -> Result<GroupStatistics> {
         let type_of = |id: &ColumnId| match columns.iter().find(|column| column.id == *id) {
             Some(column) => column.ty(),
-            None => Err(CatalogError::corrupt("statistics: a column of a group")),
+            None => Err(SqlError::corrupt_catalog("statistics: a column of a group")),
         };
         let types: Vec<ColumnType> = self.columns.iter().map(type_of).collect::<Result<_>>()?;
         let mut common = Vec::new();
@@ -193,7 +195,7 @@ impl Group {
 
 fn read_payload(ty: &ColumnType, bytes: &[u8]) -> Result<Datum> {
     codec::read_datum(&ty.ty, bytes)
-        .map_err(|error| CatalogError::corrupt(format_args!("statistics: {error}")))
+        .map_err(|error| SqlError::corrupt_catalog(format_args!("statistics: {error}")))
 }
 
 fn payload(value: &Datum) -> Bytes {

@@ -5,7 +5,8 @@ use catalog::builtin::class;
 use catalog::deparse::Names;
 use catalog::derived_oids::view_of_rule;
 use catalog::index_method::operator_classes;
-use catalog::{Catalog, CatalogError, ColumnId, Oid, Relation, Result, statistics};
+use catalog::{Catalog, ColumnId, Oid, Relation, Result, statistics};
+use sql_error::SqlError;
 
 /// pg_describe_object(class, oid, column); `None` if there is no such object.
 ///
@@ -66,7 +67,7 @@ pub fn describe_object(
         class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
         other => {
             let what = format_args!("pg_describe_object() for the catalog with OID {other}");
-            return Err(CatalogError::unsupported(what));
+            return Err(SqlError::unsupported(what));
         }
     })
 }

@@ -457,7 +457,7 @@ fn databases_and_schemas_come_and_go() {
     assert_eq!(update.new_groups, [chinook]);
     let error = f.refuse(|c| namespace::create_database(c, "chinook", BOOTSTRAP_ROLE));
     assert_eq!(
-        (error.sqlstate, error.message.as_str()),
+        (error.sqlstate.as_str(), error.message.as_str()),
         ("42P04", "database \"chinook\" already exists")
     );
     let mut there = CatalogChange::new(&f.catalog, chinook, BOOTSTRAP_ROLE, &["public".to_owned()]);
@@ -480,7 +480,10 @@ fn databases_and_schemas_come_and_go() {
     let mut f = Fixture::new();
     f.run(|c| namespace::create_schema(c, "s", BOOTSTRAP_ROLE));
     let error = f.refuse(|c| namespace::create_schema(c, "s", BOOTSTRAP_ROLE));
-    assert_eq!((error.sqlstate, error.message.as_str()), ("42P06", "schema \"s\" already exists"));
+    assert_eq!(
+        (error.sqlstate.as_str(), error.message.as_str()),
+        ("42P06", "schema \"s\" already exists")
+    );
     let error = f.refuse(|c| namespace::create_schema(c, "pg_mine", BOOTSTRAP_ROLE));
     assert_eq!(error.sqlstate, "42939");
 }
@@ -493,7 +496,7 @@ fn if_exists_tells_and_the_wrong_kind_is_refused() {
     assert_eq!(update.notices[0].message, "table \"nope\" does not exist, skipping");
     let error = f.refuse(|c| removal::find_for_drop(c, DropKind::Table, None, "nope", false));
     assert_eq!(
-        (error.sqlstate, error.message.as_str()),
+        (error.sqlstate.as_str(), error.message.as_str()),
         ("42P01", "table \"nope\" does not exist")
     );
     let error = f.refuse(|c| removal::find_for_drop(c, DropKind::View, None, "album", false));
@@ -525,7 +528,7 @@ fn roles_have_members_and_owners_stay() {
     assert!(f.catalog.memberships(alice).is_empty());
     let error = f.refuse(|c| role::create_role(c, RoleDescriptor::named("alice")));
     assert_eq!(
-        (error.sqlstate, error.message.as_str()),
+        (error.sqlstate.as_str(), error.message.as_str()),
         ("42710", "role \"alice\" already exists")
     );
 }

@@ -1,7 +1,7 @@
 //! A catalog to play with, and short ways to make things in it.
 
 use catalog::builtin::{BOOTSTRAP_ROLE, PUBLIC_SCHEMA, SHANGHAI_DATABASE};
-use catalog::{BoundSql, Catalog, CatalogError, Oid, bootstrap};
+use catalog::{BoundSql, Catalog, Oid, bootstrap};
 use core_domain::{Key, Value};
 use datum::{ColumnType, SqlType};
 use schema_changes::table::create_table;
@@ -9,6 +9,7 @@ use schema_changes::{
     CatalogChange, CatalogUpdate, NewCheck, NewColumn, NewForeignKey, NewIndex, NewIndexColumn,
     NewKeyConstraint, NewTable,
 };
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,7 +33,7 @@ impl Fixture {
     /// Runs one DDL statement, keeps its result, and checks that the disk tells the same.
     pub fn run<T>(
         &mut self,
-        statement: impl FnOnce(&mut CatalogChange) -> Result<T, CatalogError>,
+        statement: impl FnOnce(&mut CatalogChange) -> Result<T, SqlError>,
     ) -> (T, CatalogUpdate) {
         let mut change = self.start();
         let answer = statement(&mut change).expect("the statement succeeds");
@@ -51,8 +52,8 @@ impl Fixture {
 
     pub fn refuse<T>(
         &self,
-        statement: impl FnOnce(&mut CatalogChange) -> Result<T, CatalogError>,
-    ) -> CatalogError {
+        statement: impl FnOnce(&mut CatalogChange) -> Result<T, SqlError>,
+    ) -> SqlError {
         match statement(&mut self.start()) {
             Ok(_) => panic!("the statement should have been refused"),
             Err(error) => error,

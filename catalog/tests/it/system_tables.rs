@@ -235,7 +235,7 @@ fn unqualified_system_names_are_found_first() {
     assert!(!f.catalog.is_visible(SHANGHAI_DATABASE, &["s".to_owned()], f.oid("album")));
     let error = f.catalog.expect_relation(SHANGHAI_DATABASE, &path, Some("s"), "t").err().unwrap();
     assert_eq!(
-        (error.sqlstate, error.message.as_str()),
+        (error.sqlstate.as_str(), error.message.as_str()),
         ("42P01", "relation \"s.t\" does not exist")
     );
 }

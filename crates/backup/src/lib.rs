@@ -24,6 +24,7 @@ mod destination;
 mod error;
 mod folder;
 mod manifest;
+mod report;
 mod verify;
 
 pub use chain::{Chain, Link, Part};
@@ -32,6 +33,7 @@ pub use data::{DataWriter, Rows};
 pub use destination::{Bucket, Destination};
 pub use error::{BackupError, Result};
 pub use manifest::{DataFile, Manifest};
+pub use report::VERIFY_HINT;
 pub use verify::{Verdict, verify};
 
 use core_domain::Timestamp;

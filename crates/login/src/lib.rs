@@ -21,6 +21,13 @@ mod oauth;
 mod policy;
 mod rules;
 mod signatures;
+
+impl From<Error> for sql_error::SqlError {
+    fn from(error: Error) -> Self {
+        Self::new(if error.is_unsupported { "0A000" } else { "22023" }, error.message)
+    }
+}
+
 #[cfg(test)]
 mod tests;
 

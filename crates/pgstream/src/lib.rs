@@ -71,3 +71,9 @@ pub fn identifier(name: &str) -> String {
 pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
+
+impl From<Error> for sql_error::SqlError {
+    fn from(error: Error) -> Self {
+        Self::new(error.sqlstate, error.message)
+    }
+}

@@ -5,7 +5,8 @@
 
 use crate::{Target, words};
 use copy_format::{CopyFormat, CopyHeader, CopyOptions, Encoder, Records};
-use datum::{Datum, DatumError, SqlType, TypeContext};
+use datum::{Datum, SqlType, TypeContext};
+use sql_error::SqlError;
 
 pub const TARGET: Target = Target { name: "copy", check, seeds, dictionary };
 
@@ -16,7 +17,7 @@ struct Read {
     rows: Vec<Row>,
     lines: Vec<u64>,
     /// With its line and what its context shows of that line.
-    error: Option<(DatumError, u64, Option<String>)>,
+    error: Option<(SqlError, u64, Option<String>)>,
 }
 
 pub fn check(input: &[u8]) {

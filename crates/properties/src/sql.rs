@@ -11,8 +11,9 @@ use datum::TypeContext;
 use datum::keywords::quote_identifier;
 use plan::{DdlPlan, Plan, Planned};
 use schema_changes::{CatalogChange, table, view};
+use sql_error::SqlError;
 use std::sync::{Arc, LazyLock};
-use syntax::{PlanError, Statement};
+use syntax::Statement;
 
 pub const TARGET: Target = Target { name: "sql", check, seeds, dictionary };
 
@@ -67,7 +68,7 @@ fn check_statements(text: &str) {
     }
 }
 
-fn check_error(error: &PlanError, text: &str) {
+fn check_error(error: &SqlError, text: &str) {
     assert!(error.sqlstate.len() == 5 && error.sqlstate != "XX000", "{error:?}");
     let positions = 1..=text.chars().count() as u32 + 1;
     assert!(error.position.is_none_or(|at| positions.contains(&at)), "{error:?}");

@@ -2,8 +2,8 @@
 //! windows, WITH queries, cursors, the input of writes and what they return. Beyond it a statement
 //! ends with 53200; sorts, aggregates, windows and large hash joins spill to temporary files before that.
 
-use crate::error::{SqlError, SqlResult};
 use datum::Datum;
+use sql_error::{SqlError, SqlResult};
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

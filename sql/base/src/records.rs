@@ -1,12 +1,12 @@
 //! Reads and writes the records that the SQL layer keeps in the system range.
 
-use crate::{SqlError, SqlResult};
 use core_domain::{
     Key, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode, LockedValue, ReadAt,
     ScanOptions, Span, StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub async fn begin(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {

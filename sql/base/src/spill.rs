@@ -2,10 +2,10 @@
 //!
 //! With encryption, each file has a random key that exists only in memory.
 
-use crate::error::SqlError;
 use crate::memory::size_text;
 use encryption::Keystream;
 use parking_lot::Mutex;
+use sql_error::SqlError;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};

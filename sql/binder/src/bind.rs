@@ -12,8 +12,9 @@ use crate::statement::session::is_volatile_query;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{EvalContext, ParamTypes, Resolver};
 use plan::{DdlPlan, Plan, Planned};
+use sql_error::SqlError;
 use std::sync::atomic::AtomicBool;
-use syntax::{PlanError, Result, Statement};
+use syntax::{Result, Statement};
 
 /// Binds one statement.
 ///
@@ -82,7 +83,7 @@ fn bind_once(
     let mut planned = match bound {
         Err(error)
             if binder.national == National::Typed
-                && matches!(error.sqlstate, "42804" | "42846" | "42883") =>
+                && matches!(error.sqlstate.as_str(), "42804" | "42846" | "42883") =>
         {
             let untyped =
                 bind_once(statement, context, free, witnesses, National::Untyped, system_columns);
@@ -106,7 +107,7 @@ fn bind_once(
         (true, true) => ValuesFirst::None,
     };
     planned.param_modifiers = params.take_modifiers();
-    planned.params = params.finish().map_err(PlanError::from)?;
+    planned.params = params.finish().map_err(SqlError::from)?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.is_volatile_query = is_volatile_query(&mut planned.plan);
     planned.cursor_variable = statement.cursor_variable();
@@ -114,7 +115,7 @@ fn bind_once(
     if let Some(as_of) = &statement.as_of {
         if !reads_only(&planned.plan) {
             let what = format!("AS OF SYSTEM TIME in {}", planned.tag.0);
-            return Err(PlanError::unsupported(what));
+            return Err(SqlError::unsupported(what));
         }
         planned.as_of = Some(as_of.clone());
     }
@@ -165,7 +166,8 @@ fn refuse_unpopulated(binder: &Binder<'_>, plan: &Plan) -> Result<()> {
     match tables.find(|table| table.materialized.as_ref().is_some_and(|view| !view.is_populated)) {
         Some(table) => {
             let message = format!("materialized view \"{}\" has not been populated", table.name);
-            Err(PlanError::new("55000", message).hint("Use the REFRESH MATERIALIZED VIEW command."))
+            Err(SqlError::new("55000", message)
+                .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
         }
         None => Ok(()),
     }

@@ -3,9 +3,10 @@
 use catalog::extension::Extension;
 use catalog::routine::RoutineDescriptor;
 use catalog::shadowing::NameScope;
-use catalog::{CatalogError, Oid, SystemSchema};
+use catalog::{Oid, SystemSchema};
+use expr::FunctionDef;
 use expr::resolve::BuiltIns;
-use expr::{ExprError, FunctionDef};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// A name as a client has written it.
@@ -57,7 +58,7 @@ impl BuiltIns for WrittenName<'_> {
     }
 
     fn admit_shadow(&self, routine: usize, built_in: &str) -> expr::Result<()> {
-        self.scope.admit_routine(self.routines[routine], built_in).map_err(expr_error)
+        self.scope.admit_routine(self.routines[routine], built_in)
     }
 }
 
@@ -105,12 +106,6 @@ pub fn hides_built_in(
 /// 42725.
 pub fn type_named(scope: NameScope<'_>, text: &str) -> expr::Result<Option<Oid>> {
     let Some(name) = syntax::parse_type_name(text) else { return Ok(None) };
-    let ty = scope.resolve_type(name.name.schema(), name.name.name()).map_err(expr_error)?;
+    let ty = scope.resolve_type(name.name.schema(), name.name.name())?;
     Ok(ty.map(|ty| if name.array { ty.array() } else { ty }.oid()))
-}
-
-fn expr_error(error: CatalogError) -> ExprError {
-    let plain = ExprError::new(error.sqlstate, error.message);
-    let detailed = error.detail.into_iter().fold(plain, ExprError::with_detail);
-    error.hint.into_iter().fold(detailed, ExprError::with_hint)
 }

@@ -29,7 +29,7 @@ impl BindFacts<'_> {
 
 impl SessionFacts for BindFacts<'_> {
     fn check_cancel(&self) -> ::expr::Result<()> {
-        (self.context.interrupt)().map_err(|e| ::expr::ExprError::new(e.sqlstate, e.message))
+        (self.context.interrupt)()
     }
 
     fn connection_info(&self) -> &dyn ConnectionInfo {
@@ -61,7 +61,7 @@ impl ObjectNames for BindFacts<'_> {
         };
         let BindContext { rights, catalog, .. } = self.context;
         let usable = rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-        usable.map_err(|error| ::expr::ExprError::new(error.sqlstate, error.message))
+        usable
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {

@@ -15,7 +15,7 @@ pub(crate) struct Findings {
     pub is_late: Cell<bool>,
     pub depends_on_literals: bool,
     /// For [`Planned::failure`].
-    pub failure: Option<expr::ExprError>,
+    pub failure: Option<sql_error::SqlError>,
     /// For `Planned::ignored`.
     pub ignored: Vec<String>,
     /// The routines that the text names.

@@ -9,12 +9,13 @@ use catalog::shadowing::NameScope;
 use catalog::{Oid, Privileges, Relation, Securable, ViewDescriptor};
 use expr::Resolver;
 use plan::{Collation, CteId, Field, Plan, SourceId};
+use sql_error::SqlError;
 use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::ast::{Locking, ObjectName, Pos};
-use syntax::{PlanError, Positions, Result};
+use syntax::{Positions, Result};
 
 /// How `N'text'` is read. It is of type `character`; but where that does not fit, as for a date, the statement is bound
 /// again with such literals untyped. Stored defaults, checks and views may rely on that.
@@ -124,8 +125,8 @@ impl<'a> Binder<'a> {
         sqlstate: &'static str,
         message: impl Into<String>,
         pos: Pos,
-    ) -> PlanError {
-        PlanError::new(sqlstate, message).at(self.at(pos))
+    ) -> SqlError {
+        SqlError::new(sqlstate, message).at(self.at(pos))
     }
 
     pub(crate) fn fresh_cte(&mut self) -> plan::CteId {
@@ -186,7 +187,7 @@ impl<'a> Binder<'a> {
         };
         let usable =
             self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-        usable.map_err(|error| PlanError::from(error).at(self.at(name.pos())))
+        usable.map_err(|error| SqlError::from(error).at(self.at(name.pos())))
     }
 
     pub(crate) fn check_database(&self, name: &ObjectName) -> Result<()> {
@@ -248,7 +249,7 @@ impl<'a> Binder<'a> {
         inner: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         if self.view_depth >= VIEW_DEPTH_MAX {
-            return Err(PlanError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new("54001", "stack depth limit exceeded"));
         }
         self.view_depth += 1;
         let (text, notes) = (self.text.take(), self.notes.take());

@@ -3,9 +3,10 @@
 use crate::state::Binder;
 use catalog::Relation;
 use datum::{BitString, ColumnType, SqlType};
+use sql_error::SqlError;
 use std::sync::atomic::Ordering;
+use syntax::Result;
 use syntax::ast::{ObjectName, TypeName};
-use syntax::{PlanError, Result};
 
 /// `INTERVAL_FULL_RANGE` and `INTERVAL_FULL_PRECISION` of the typmod of interval.
 const INTERVAL_FULL_RANGE: i32 = 0x7fff;
@@ -28,7 +29,7 @@ pub(crate) fn bind_type(binder: &Binder<'_>, name: &TypeName) -> Result<ColumnTy
     };
     if name.array && ty.own_domain().is_some() && ty.ty.is_array() {
         return Err(
-            PlanError::unsupported("an array of a domain over an array").at(binder.at(name.pos))
+            SqlError::unsupported("an array of a domain over an array").at(binder.at(name.pos))
         );
     }
     let ty = if name.array { ty.array() } else { ty };
@@ -68,14 +69,14 @@ pub(crate) fn is_any_array(binder: &Binder<'_>, name: &TypeName) -> bool {
         && matches!(find_type(binder, &name.name), Ok(None))
 }
 
-fn no_type(binder: &Binder<'_>, name: &TypeName) -> PlanError {
+fn no_type(binder: &Binder<'_>, name: &TypeName) -> SqlError {
     let word = name.name.name();
     let known = ["txid_snapshot", "regcollation", "cid"];
     if known.contains(&word) {
-        return PlanError::unsupported(format!("type {word}")).at(binder.at(name.pos));
+        return SqlError::unsupported(format!("type {word}")).at(binder.at(name.pos));
     }
     if let Ok(Some(Relation::Virtual(_))) = binder.find_relation(&name.name) {
-        return PlanError::unsupported("the row type of a system table").at(binder.at(name.pos));
+        return SqlError::unsupported("the row type of a system table").at(binder.at(name.pos));
     }
     binder.error("42704", format!("type \"{}\" does not exist", name.name), name.pos)
 }
@@ -173,5 +174,5 @@ pub(crate) fn resolve_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Opt
         return Ok(Some(ty));
     }
     let found = scope.resolve_type(name.schema(), name.name());
-    found.map_err(|error| PlanError::from(error).at(binder.at(name.pos())))
+    found.map_err(|error| SqlError::from(error).at(binder.at(name.pos())))
 }

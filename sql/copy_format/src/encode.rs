@@ -1,7 +1,8 @@
 //! COPY's output: rows as text, csv or binary.
 
 use crate::{CopyFormat, CopyHeader, CopyOptions};
-use datum::{ColumnType, Datum, DatumError, Result, SqlType, TypeContext};
+use datum::{ColumnType, Datum, Result, SqlType, TypeContext};
+use sql_error::SqlError;
 
 /// What one message of the protocol can carry.
 const ROW_BYTES_MAX: usize = 0x3fff_ffff;
@@ -83,7 +84,7 @@ impl Encoder {
             }
             text.clear();
             let ty = &self.types[i].ty;
-            datum::text::try_format::<DatumError>(
+            datum::text::try_format::<SqlError>(
                 &datum::reg::with_names(value, ty, &*self.object_name),
                 ty,
                 &self.context,
@@ -91,10 +92,7 @@ impl Encoder {
                 &mut |_| Ok(()),
             )?;
             if out.len() - start + text.len() > ROW_BYTES_MAX {
-                return Err(DatumError::new(
-                    "54000",
-                    "a row of COPY output can have at most 1 GiB",
-                ));
+                return Err(SqlError::new("54000", "a row of COPY output can have at most 1 GiB"));
             }
             metering::reserve(2 * text.len());
             self.field(i, &text, false, out);
@@ -112,7 +110,7 @@ impl Encoder {
 
     fn binary_row(&self, row: &[Datum], out: &mut Vec<u8>) -> Result<()> {
         let count = i16::try_from(row.len())
-            .map_err(|_| DatumError::new("54011", "too many columns for binary COPY"))?;
+            .map_err(|_| SqlError::new("54011", "too many columns for binary COPY"))?;
         out.extend_from_slice(&count.to_be_bytes());
         for (value, ty) in row.iter().zip(&self.types) {
             if value.is_null() {

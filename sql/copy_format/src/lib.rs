@@ -24,11 +24,11 @@ pub use encode::Encoder;
 pub use options::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 pub use record::{Records, excerpt};
 
-use datum::DatumError;
+use sql_error::SqlError;
 
 /// The longest line or binary tuple.
 const RECORD_BYTES_MAX: usize = 256 << 20;
 
-fn bad(message: impl Into<String>) -> DatumError {
-    DatumError::new("22P04", message)
+fn bad(message: impl Into<String>) -> SqlError {
+    SqlError::new("22P04", message)
 }

@@ -4,8 +4,9 @@
 //! error: it is more likely a value that lacks its quotes or escapes than a line end.
 
 use crate::{CopyFormat, CopyOptions, bad};
-use datum::{DatumError, Result};
+use datum::Result;
 use memchr::memchr3;
+use sql_error::SqlError;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LineEnd {
@@ -101,7 +102,7 @@ impl Lines {
     }
 }
 
-fn stray(byte: u8, csv: bool) -> DatumError {
+fn stray(byte: u8, csv: bool) -> SqlError {
     let (name, escape) =
         if byte == b'\n' { ("newline", "\"\\n\"") } else { ("carriage return", "\"\\r\"") };
     let (kind, remedy) = if csv { ("unquoted", "quoted CSV field") } else { ("literal", escape) };

@@ -14,7 +14,8 @@
 use crate::fields::Line;
 use crate::lines::Lines;
 use crate::{CopyFormat, CopyHeader, CopyOptions, OnError, RECORD_BYTES_MAX, bad, binary};
-use datum::{DatumError, Encoding, Result};
+use datum::{Encoding, Result};
+use sql_error::SqlError;
 use std::ops::Range;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -28,7 +29,7 @@ pub struct Records {
     /// The beginning of a character that the last chunk ended with.
     incomplete: Vec<u8>,
     /// Why the input after `buffer` cannot be converted. It is reported when reading gets there.
-    unconvertible: Option<DatumError>,
+    unconvertible: Option<SqlError>,
     /// Where the next record begins in `buffer`.
     at: usize,
     /// The current record in `buffer`, without its line end.
@@ -185,7 +186,7 @@ impl Records {
     }
 
     /// Adds the likely cause to an error in the current line, if the line shows one.
-    pub fn explain(&self, mut error: DatumError) -> DatumError {
+    pub fn explain(&self, mut error: SqlError) -> SqlError {
         if error.hint.is_none() && self.has_byte_order_mark() {
             let hint = "The data begins with a byte order mark. Save it as UTF-8 without one.";
             error.hint = Some(hint.to_owned());
@@ -227,7 +228,7 @@ impl Records {
         let input = &self.buffer[self.at..];
         let found = self.lines.next(input, self.input_ended, &self.options)?;
         if found.as_ref().map_or(input.len(), |line| line.bytes) > RECORD_BYTES_MAX {
-            return Err(DatumError::new("54000", "a line of COPY data is too long"));
+            return Err(SqlError::new("54000", "a line of COPY data is too long"));
         }
         let Some(line) = found else { return self.unconvertible.clone().map_or(Ok(false), Err) };
         self.raw = self.at..self.at + line.text_bytes;
@@ -268,7 +269,7 @@ impl Records {
         Ok(())
     }
 
-    fn missing(&self, i: usize) -> DatumError {
+    fn missing(&self, i: usize) -> SqlError {
         let mut error = bad(format!("missing data for column \"{}\"", self.names[i]));
         error.hint = self.why_too_few_fields();
         error

@@ -25,12 +25,13 @@ use crate::numeric::pow10;
 use crate::reader::{Reader, bad_format};
 use crate::vector::Vector;
 use crate::{
-    ArrayDim, ArrayValue, BitString, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet,
-    Interval, JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector,
-    TypeContext, json, macaddr, sqlstate, typmod, xml,
+    ArrayDim, ArrayValue, BitString, ColumnType, Cube, Datum, Figure, Hstore, Inet, Interval,
+    JsonPath, Multirange, Numeric, Range, Result, SqlType, TsQuery, TsVector, TypeContext, json,
+    macaddr, typmod, xml,
 };
 use num_bigint::BigInt;
 use num_traits::{Signed, ToPrimitive, Zero};
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 pub use crate::reader::text_of;
@@ -216,7 +217,7 @@ pub fn decode(ty: &ColumnType, input: &[u8]) -> Result<Datum> {
 /// Without a guard of its own, so its errors are about the input.
 pub(crate) fn decode_at(depth: usize, ty: &ColumnType, input: &[u8]) -> Result<Datum> {
     if depth > DEPTH_MAX {
-        return Err(DatumError::new("54001", "stack depth limit exceeded"));
+        return Err(SqlError::new("54001", "stack depth limit exceeded"));
     }
     let mut reader = Reader { rest: input, depth };
     let datum = read(&ty.ty, &mut reader)?;
@@ -254,7 +255,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
             let micros = checked_time(r.i64()?)?;
             let west = r.i32()?;
             if west.unsigned_abs() >= 16 * 3600 {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_TIME_ZONE_DISPLACEMENT,
                     "time zone displacement out of range",
                 ));
@@ -347,7 +348,7 @@ fn checked_time(micros: i64) -> Result<i64> {
     if (0..=typmod::TIME_MAX).contains(&micros) {
         Ok(micros)
     } else {
-        Err(DatumError::out_of_range("time"))
+        Err(SqlError::out_of_range("time"))
     }
 }
 
@@ -360,7 +361,7 @@ fn read_timestamp(r: &mut Reader<'_>) -> Result<i64> {
 
 fn read_numeric(r: &mut Reader<'_>) -> Result<Numeric> {
     let invalid = |what: &str| {
-        DatumError::new(
+        SqlError::new(
             sqlstate::INVALID_BINARY_REPRESENTATION,
             format!("invalid {what} in external \"numeric\" value"),
         )
@@ -419,7 +420,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
     let _has_null = r.i32()?;
     let oid = r.i32()? as u32;
     if !(0..=6).contains(&dims_count) {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::INVALID_BINARY_REPRESENTATION,
             format!("invalid number of dimensions: {dims_count}"),
         ));
@@ -429,7 +430,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         || (sent.is_none() && oid >= crate::inline_type::FIRST_DEFINED_OID)
         || sent.as_ref().is_some_and(|s| s.is_text_like() && element.is_text_like());
     if !same {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::DATATYPE_MISMATCH,
             format!(
                 "binary data has array element type {oid} ({}) instead of expected {} ({})",
@@ -469,7 +470,7 @@ fn read_array(element: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
 }
 
 fn read_fields(types: &[ColumnType], r: &mut Reader<'_>) -> Result<Vec<Datum>> {
-    let mismatch = |message: String| DatumError::new(sqlstate::DATATYPE_MISMATCH, message);
+    let mismatch = |message: String| SqlError::new(sqlstate::DATATYPE_MISMATCH, message);
     let count = r.i32()?;
     if usize::try_from(count) != Ok(types.len()) {
         return Err(mismatch(format!(
@@ -501,7 +502,7 @@ fn read_record(r: &mut Reader<'_>) -> Result<Datum> {
     for _ in 0..count {
         let oid = r.i32()? as u32;
         let ty = SqlType::from_oid(oid).filter(|ty| *ty != SqlType::Record).ok_or_else(|| {
-            DatumError::new(
+            SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("binary input of a record field of type {oid} is not supported"),
             )

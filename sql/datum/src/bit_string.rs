@@ -3,7 +3,8 @@
 use std::fmt::{self, Write as _};
 use std::ops::Range;
 
-use crate::{ColumnType, DatumError, Result, SqlType, sqlstate};
+use crate::{ColumnType, Result, SqlType};
+use sql_error::{SqlError, sqlstate};
 
 /// The derived order is PostgreSQL's: bit by bit, then the shorter first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,7 +50,7 @@ impl BitString {
         for c in digits.chars() {
             let digit = c.to_digit(1 << width).ok_or_else(|| {
                 let message = format!("\"{c}\" is not a valid {name} digit");
-                DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
+                SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)
             })?;
             (0..width).rev().for_each(|place| bits.push(digit >> place & 1 == 1));
         }
@@ -64,7 +65,7 @@ impl BitString {
         }
         let message =
             format!("bit string length exceeds the maximum allowed ({})", Self::LENGTH_MAX);
-        Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
+        Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
     }
 
     pub fn len(&self) -> usize {
@@ -108,10 +109,10 @@ impl BitString {
             Ok(Self::from_bytes(self.bytes.clone(), length))
         } else if ty.ty == SqlType::Bit {
             let message = format!("bit string length {} does not match type {ty}", self.length);
-            Err(DatumError::new(sqlstate::STRING_DATA_LENGTH_MISMATCH, message))
+            Err(SqlError::new(sqlstate::STRING_DATA_LENGTH_MISMATCH, message))
         } else {
             let message = format!("bit string too long for type {ty}");
-            Err(DatumError::new(sqlstate::STRING_DATA_RIGHT_TRUNCATION, message))
+            Err(SqlError::new(sqlstate::STRING_DATA_RIGHT_TRUNCATION, message))
         }
     }
 

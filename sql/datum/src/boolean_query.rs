@@ -2,8 +2,9 @@
 //!
 //! A value is held as its normalized text, and parsed where it is used.
 
+use crate::Result;
 use crate::blanks::{TrimBlanks, is_blank};
-use crate::{DatumError, Result, sqlstate};
+use sql_error::{SqlError, sqlstate};
 use std::fmt;
 
 const STEPS_MAX: usize = 4096;
@@ -116,7 +117,7 @@ impl<T> Parser<'_, T> {
 
     fn factor(&mut self, depth: usize) -> Result<()> {
         if depth > DEPTH_MAX || self.steps.len() > STEPS_MAX {
-            return Err(DatumError::new("54001", "statement too complex"));
+            return Err(SqlError::new("54001", "statement too complex"));
         }
         if self.accept('!') {
             self.factor(depth + 1)?;
@@ -134,6 +135,6 @@ impl<T> Parser<'_, T> {
     }
 }
 
-fn syntax_error() -> DatumError {
-    DatumError::new(sqlstate::SYNTAX_ERROR, "syntax error")
+fn syntax_error() -> SqlError {
+    SqlError::new(sqlstate::SYNTAX_ERROR, "syntax error")
 }

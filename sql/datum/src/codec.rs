@@ -26,10 +26,11 @@
 
 use crate::varint::{push_varint, read_sized, read_varint};
 use crate::{
-    ArrayDim, ArrayValue, BitString, Datum, DatumError, Inet, Interval, JsonPath, Jsonb,
-    Multirange, Numeric, Range, Result, SqlType, TsVector, binary,
+    ArrayDim, ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Jsonb, Multirange, Numeric,
+    Range, Result, SqlType, TsVector, binary,
 };
 use num_bigint::BigInt;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 pub use crate::inline_type::{read_type, write_type};
@@ -227,7 +228,7 @@ fn push_jsonb(value: &Jsonb, out: &mut Vec<u8>) {
 
 /// Reads a payload that is the whole of `input`; never yields NULL.
 pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
-    let damaged = || DatumError::corrupted(format!("damaged stored value of type {ty}"));
+    let damaged = || SqlError::corrupted(format!("damaged stored value of type {ty}"));
     let text = || std::str::from_utf8(input).map_err(|_| damaged());
     let int = || read_int(input).ok_or_else(damaged);
     let small = || int().and_then(|v| i32::try_from(v).map_err(|_| damaged()));

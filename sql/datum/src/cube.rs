@@ -5,7 +5,8 @@
 
 use crate::figure::Scanner;
 use crate::reader::Reader;
-use crate::{DatumError, Result, TypeContext, float, sqlstate};
+use crate::{Result, TypeContext, float};
+use sql_error::{SqlError, sqlstate};
 
 const POINT_BIT: u32 = 1 << 31;
 
@@ -26,7 +27,7 @@ impl Cube {
         if extents.len() > Self::DIMENSIONS_MAX {
             let message =
                 format!("A cube cannot have more than {} dimensions.", Self::DIMENSIONS_MAX);
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         Ok(Self { extents })
     }
@@ -57,7 +58,7 @@ impl Cube {
             () => "on_surface",
         };
         let message = format!("value for domain earth violates check constraint \"{broken}\"");
-        Err(DatumError::new("23514", message))
+        Err(SqlError::new("23514", message))
     }
 
     /// An equal cube that is the same for all equal ones.
@@ -87,7 +88,7 @@ impl Cube {
     }
 
     pub(crate) fn parse(input: &str) -> Result<Self> {
-        let invalid = || DatumError::invalid_syntax("cube", input);
+        let invalid = || SqlError::invalid_syntax("cube", input);
         let mut scanner = Scanner::new("cube", input);
         let has_brackets = scanner.accept('[');
         let (first, is_enclosed) = corner(&mut scanner)?;
@@ -106,7 +107,7 @@ impl Cube {
             None => &first,
         };
         let extents = first.iter().copied().zip(second.iter().copied());
-        Self::new(extents.collect()).map_err(|error| invalid().with_detail(error.message))
+        Self::new(extents.collect()).map_err(|error| invalid().with_detail(error.message.clone()))
     }
 
     pub(crate) fn format(&self, ctx: &TypeContext, out: &mut String) {

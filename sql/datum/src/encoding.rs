@@ -6,9 +6,10 @@
 //! begins a character is ASCII.
 //! <https://www.postgresql.org/docs/15/multibyte.html>
 
-use crate::{DatumError, Result, SqlType, sqlstate};
+use crate::{Result, SqlType};
 use Form::{CodePage, DoubleByte, Euc, Iso, Unconverted, Unsupported};
 use encoding_rs as web;
+use sql_error::{SqlError, sqlstate};
 use std::borrow::Cow;
 use std::sync::OnceLock;
 
@@ -123,7 +124,7 @@ impl Encoding {
     /// 0A000 if there is no table to convert it with.
     pub fn supported(self) -> Result<Self> {
         match self.form() {
-            Unsupported => Err(DatumError::new(
+            Unsupported => Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("encoding \"{}\" is not supported", self.name()),
             )),
@@ -302,10 +303,10 @@ impl Encoding {
         true
     }
 
-    fn invalid(self, bytes: &[u8]) -> DatumError {
+    fn invalid(self, bytes: &[u8]) -> SqlError {
         let message =
             format!("invalid byte sequence for encoding \"{}\": {}", self.name(), shown(bytes));
-        DatumError::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message)
+        SqlError::new(sqlstate::CHARACTER_NOT_IN_REPERTOIRE, message)
     }
 }
 
@@ -345,7 +346,7 @@ fn convert_binary<'a>(
 ) -> Result<Cow<'a, [u8]>> {
     use SqlType::{Bpchar, Json, Jsonb, Name, Text, Unknown, Varchar};
     if depth > NESTING_MAX {
-        return Err(DatumError::new("54001", "stack depth limit exceeded"));
+        return Err(SqlError::new("54001", "stack depth limit exceeded"));
     }
     let word = |at: usize| value.get(at..)?.first_chunk().copied().map(u32::from_be_bytes);
     let element = ty.element_type();
@@ -389,9 +390,9 @@ fn convert_binary<'a>(
     Ok(Cow::Owned(out))
 }
 
-fn untranslatable(character: &[u8], from: Encoding, to: Encoding) -> DatumError {
+fn untranslatable(character: &[u8], from: Encoding, to: Encoding) -> SqlError {
     let (bytes, from, to) = (shown(character), from.name(), to.name());
-    DatumError::new(
+    SqlError::new(
         sqlstate::UNTRANSLATABLE_CHARACTER,
         format!(
             "character with byte sequence {bytes} in encoding \"{from}\" has no equivalent in encoding \"{to}\""

@@ -3,9 +3,10 @@
 //! Digits are the shortest that read back as the same float. They are written plainly while the decimal exponent is in
 //! -4 ≤ e < 15 (float8) or 6 (float4), else as `1.5e+20` with at least two digits of exponent.
 
+use crate::Result;
 use crate::blanks::trim;
-use crate::{DatumError, Result, sqlstate};
 use num_bigint::BigInt;
+use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 use std::fmt::{LowerExp, Write as _};
 
@@ -175,7 +176,7 @@ fn layout(scientific: &str, plain_below: i32, out: &mut String) {
 
 pub fn parse_f64(input: &str) -> Result<f64> {
     let text = trim(input);
-    let v: f64 = text.parse().map_err(|_| DatumError::invalid_syntax("double precision", input))?;
+    let v: f64 = text.parse().map_err(|_| SqlError::invalid_syntax("double precision", input))?;
     if lost(v.is_infinite(), v == 0.0, text) {
         return Err(out_of_range(text, "double precision"));
     }
@@ -184,7 +185,7 @@ pub fn parse_f64(input: &str) -> Result<f64> {
 
 pub fn parse_f32(input: &str) -> Result<f32> {
     let text = trim(input);
-    let v: f32 = text.parse().map_err(|_| DatumError::invalid_syntax("real", input))?;
+    let v: f32 = text.parse().map_err(|_| SqlError::invalid_syntax("real", input))?;
     if lost(v.is_infinite(), v == 0.0, text) {
         return Err(out_of_range(text, "real"));
     }
@@ -198,8 +199,8 @@ pub(crate) fn lost(infinite: bool, zero: bool, text: &str) -> bool {
         || zero && mantissa.contains(|c: char| ('1'..='9').contains(&c))
 }
 
-fn out_of_range(text: &str, name: &str) -> DatumError {
-    DatumError::new(
+fn out_of_range(text: &str, name: &str) -> SqlError {
+    SqlError::new(
         sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
         format!("\"{text}\" is out of range for type {name}"),
     )

@@ -3,9 +3,10 @@
 //! The stored form is the wire's: the number of pairs, then each key and value after its length, which is -1 for NULL.
 //! All numbers are i32, big endian. <https://www.postgresql.org/docs/15/hstore.html>
 
+use crate::Result;
 use crate::reader::{Reader, text_of};
-use crate::{DatumError, Result, sqlstate};
 use metering::Metered;
+use sql_error::{SqlError, sqlstate};
 
 /// Keys are unique, and sorted by length and then by bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -93,8 +94,8 @@ impl Hstore {
     }
 
     /// The error for a key that is NULL.
-    pub fn null_key() -> DatumError {
-        DatumError::new("22004", "null value not allowed for hstore key")
+    pub fn null_key() -> SqlError {
+        SqlError::new("22004", "null value not allowed for hstore key")
     }
 
     /// Bytes in PostgreSQL's order of values: by all their characters first.
@@ -168,12 +169,12 @@ impl Scanner<'_> {
         Ok(text)
     }
 
-    fn error(&self) -> DatumError {
+    fn error(&self) -> SqlError {
         let at = self.input.len() - self.rest.len();
         let message = match self.rest.chars().next() {
             Some(c) => format!("syntax error in hstore, near \"{c}\" at position {at}"),
             None => "syntax error in hstore: unexpected end of string".to_owned(),
         };
-        DatumError::new(sqlstate::SYNTAX_ERROR, message)
+        SqlError::new(sqlstate::SYNTAX_ERROR, message)
     }
 }

@@ -6,7 +6,8 @@ use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DatumError, Result};
+use crate::Result;
+use sql_error::SqlError;
 
 pub const MICROS_PER_SECOND: i64 = 1_000_000;
 pub const MICROS_PER_MINUTE: i64 = 60 * MICROS_PER_SECOND;
@@ -41,7 +42,7 @@ impl Interval {
                 micros: self.micros.checked_add(other.micros)?,
             })
         };
-        sum().ok_or_else(|| DatumError::out_of_range("interval"))
+        sum().ok_or_else(|| SqlError::out_of_range("interval"))
     }
 
     pub fn checked_sub(self, other: Self) -> Result<Self> {
@@ -52,7 +53,7 @@ impl Interval {
                 micros: self.micros.checked_sub(other.micros)?,
             })
         };
-        difference().ok_or_else(|| DatumError::out_of_range("interval"))
+        difference().ok_or_else(|| SqlError::out_of_range("interval"))
     }
 
     pub fn checked_neg(self) -> Result<Self> {
@@ -67,13 +68,13 @@ impl Interval {
     /// `interval / float8`.
     pub fn checked_div(self, divisor: f64) -> Result<Self> {
         if divisor == 0.0 {
-            return Err(DatumError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         self.scaled(|v| v / divisor)
     }
 
     fn scaled(self, scale: impl Fn(f64) -> f64) -> Result<Self> {
-        let error = || DatumError::out_of_range("interval");
+        let error = || SqlError::out_of_range("interval");
         let fits = |v: f64| v.is_finite() && v >= f64::from(i32::MIN) && v <= f64::from(i32::MAX);
         let months = scale(f64::from(self.months));
         let days = scale(f64::from(self.days));
@@ -101,7 +102,7 @@ impl Interval {
 
     /// `justify_hours`: 24-hour periods become days.
     pub fn justify_hours(self) -> Result<Self> {
-        let error = || DatumError::out_of_range("interval");
+        let error = || SqlError::out_of_range("interval");
         let carry = i32::try_from(self.micros / MICROS_PER_DAY).map_err(|_| error())?;
         let mut days = self.days.checked_add(carry).ok_or_else(error)?;
         let mut micros = self.micros % MICROS_PER_DAY;
@@ -117,7 +118,7 @@ impl Interval {
 
     /// `justify_days`: 30-day periods become months.
     pub fn justify_days(self) -> Result<Self> {
-        let error = || DatumError::out_of_range("interval");
+        let error = || SqlError::out_of_range("interval");
         let mut months = self.months.checked_add(self.days / 30).ok_or_else(error)?;
         let mut days = self.days % 30;
         if months > 0 && days < 0 {
@@ -132,7 +133,7 @@ impl Interval {
 
     /// `justify_interval`: both, with one sign for all three fields.
     pub fn justify_interval(self) -> Result<Self> {
-        let error = || DatumError::out_of_range("interval");
+        let error = || SqlError::out_of_range("interval");
         let mut days = i64::from(self.days) + self.micros / MICROS_PER_DAY;
         let mut micros = self.micros % MICROS_PER_DAY;
         let mut months = i64::from(self.months) + days / 30;

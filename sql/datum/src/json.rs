@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use crate::{DatumError, Jsonb, Result, sqlstate};
+use crate::{Jsonb, Result};
+use sql_error::{SqlError, sqlstate};
 
 /// Deepest nesting read. Printing, comparing and dropping recurse too, on small stacks.
 pub const DEPTH_MAX: u32 = 1000;
@@ -51,12 +52,12 @@ impl Parser<'_> {
         }
     }
 
-    fn invalid(&self, detail: impl Into<String>) -> DatumError {
-        DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json")
+    fn invalid(&self, detail: impl Into<String>) -> SqlError {
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json")
             .with_detail(detail)
     }
 
-    fn ended(&self) -> DatumError {
+    fn ended(&self) -> SqlError {
         self.invalid("The input string ended unexpectedly.")
     }
 
@@ -77,11 +78,11 @@ impl Parser<'_> {
         &rest[..end]
     }
 
-    fn invalid_token(&self) -> DatumError {
+    fn invalid_token(&self) -> SqlError {
         self.invalid(format!("Token \"{}\" is invalid.", self.token()))
     }
 
-    fn expected(&self, what: &str) -> DatumError {
+    fn expected(&self, what: &str) -> SqlError {
         let token = self.token();
         let known = token.starts_with(['{', '}', '[', ']', ',', ':', '"'])
             || matches!(token, "true" | "false" | "null")
@@ -98,7 +99,7 @@ impl Parser<'_> {
     fn enter(&mut self) -> Result<()> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(DatumError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new("54001", "stack depth limit exceeded"));
         }
         Ok(())
     }
@@ -108,7 +109,7 @@ impl Parser<'_> {
         self.values += usize::from(self.keep);
         if self.values > VALUES_MAX {
             let message = format!("a jsonb value has more than {VALUES_MAX} parts");
-            return Err(DatumError::new("54000", message));
+            return Err(SqlError::new("54000", message));
         }
         self.blanks();
         match self.peek() {
@@ -240,7 +241,7 @@ impl Parser<'_> {
         }
     }
 
-    fn string_error(&self) -> DatumError {
+    fn string_error(&self) -> SqlError {
         let start = self.text[..self.at].rfind('"').unwrap_or(0);
         self.invalid(format!("Token \"{}\" is invalid.", &self.text[start..]))
     }
@@ -282,7 +283,7 @@ impl Parser<'_> {
         let low_missing = "Unicode low surrogate must follow a high surrogate.";
         let code = match first {
             0 => {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::UNTRANSLATABLE_CHARACTER,
                     "unsupported Unicode escape sequence",
                 )
@@ -444,7 +445,7 @@ mod tests {
     fn what_is_kept_has_so_many_parts_and_no_more() {
         let list = |length: usize| format!("[{}1]", "1,".repeat(length - 1));
         assert!(parse(&list(VALUES_MAX - 1)).is_ok());
-        assert_eq!(parse(&list(VALUES_MAX)).map_err(|e| e.sqlstate).unwrap_err(), "54000");
+        assert_eq!(parse(&list(VALUES_MAX)).map_err(|e| e.sqlstate.clone()).unwrap_err(), "54000");
         assert!(validate(&list(VALUES_MAX)).is_ok());
     }
 
@@ -455,7 +456,7 @@ mod tests {
                 format(&value, &mut out);
                 out
             }
-            Err(error) => error.detail.unwrap_or(error.message),
+            Err(error) => error.detail.clone().unwrap_or(error.message.clone()),
         }
     }
 

@@ -1,7 +1,8 @@
 //! `pg_lsn`, a position in a log. Its text is the two halves of the number in hexadecimal: `16/B374D848`.
 
-use crate::{DatumError, Result};
+use crate::Result;
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::fmt;
 use std::str::FromStr;
 
@@ -18,7 +19,7 @@ impl fmt::Display for Lsn {
 }
 
 impl FromStr for Lsn {
-    type Err = DatumError;
+    type Err = SqlError;
 
     /// Each half has one to eight digits. Signs and blanks are 22P02.
     fn from_str(input: &str) -> Result<Self> {
@@ -29,6 +30,6 @@ impl FromStr for Lsn {
         input
             .split_once('/')
             .and_then(|(high, low)| Some(Self((half(high)? << 32) | half(low)?)))
-            .ok_or_else(|| DatumError::invalid_syntax("pg_lsn", input))
+            .ok_or_else(|| SqlError::invalid_syntax("pg_lsn", input))
     }
 }

@@ -1,13 +1,14 @@
 //! The text forms of `macaddr` and `macaddr8`, hardware addresses of six and of eight octets.
 
+use crate::Result;
 use crate::blanks::trim;
 use crate::hex::push_hex;
-use crate::{DatumError, Result, sqlstate};
+use sql_error::{SqlError, sqlstate};
 
 /// Reads `08:00:2b:01:02:03`, `08-00-2b-01-02-03`, `08002b:010203`, `08002b-010203`, `0800.2b01.0203`,
 /// `0800-2b01-0203` or `08002b010203`.
 pub(crate) fn parse(input: &str) -> Result<[u8; 6]> {
-    let invalid = || DatumError::invalid_syntax("macaddr", input);
+    let invalid = || SqlError::invalid_syntax("macaddr", input);
     let text = trim(input);
     let separator = text.chars().find(|c| !c.is_ascii_hexdigit()).unwrap_or(':');
     let groups: Vec<&str> = text.splitn(7, separator).collect();
@@ -29,7 +30,7 @@ pub(crate) fn parse(input: &str) -> Result<[u8; 6]> {
     for (octet, digits) in address.iter_mut().zip(octets) {
         *octet = u8::from_str_radix(digits, 16).map_err(|_| {
             let message = format!("invalid octet value in \"macaddr\" value: \"{input}\"");
-            DatumError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
+            SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message)
         })?;
     }
     Ok(address)
@@ -51,7 +52,7 @@ pub(crate) fn parse_wide(input: &str) -> Result<[u8; 8]> {
     }
     widened(&octets)
         .filter(|_| rest.is_empty())
-        .ok_or_else(|| DatumError::invalid_syntax("macaddr8", input))
+        .ok_or_else(|| SqlError::invalid_syntax("macaddr8", input))
 }
 
 /// An address of six octets gets ff and fe in its middle. `None` unless there are six or eight.

@@ -38,9 +38,10 @@ use num_bigint::BigInt;
 use crate::interval::MICROS_PER_DAY;
 use crate::numeric::pow10;
 use crate::{
-    ArrayDim, ArrayValue, BitString, ColumnType, Datum, DatumError, Inet, Interval, Numeric,
-    Result, SqlType, citext, codec, ltree, sqlstate, typmod,
+    ArrayDim, ArrayValue, BitString, ColumnType, Datum, Inet, Interval, Numeric, Result, SqlType,
+    citext, codec, ltree, typmod,
 };
+use sql_error::{SqlError, sqlstate};
 
 mod jsonb;
 mod range;
@@ -151,12 +152,12 @@ fn refit(datum: Datum, ty: &ColumnType) -> Result<Datum> {
     }
 }
 
-fn damaged(ty: &SqlType) -> DatumError {
-    DatumError::corrupted(format!("damaged key of type {ty}"))
+fn damaged(ty: &SqlType) -> SqlError {
+    SqlError::corrupted(format!("damaged key of type {ty}"))
 }
 
-fn mismatch(datum: &Datum, ty: &SqlType) -> DatumError {
-    DatumError::new(
+fn mismatch(datum: &Datum, ty: &SqlType) -> SqlError {
+    SqlError::new(
         sqlstate::FEATURE_NOT_SUPPORTED,
         format!("a value of type {} cannot be a key of type {ty}", datum.natural_type()),
     )

@@ -1,7 +1,8 @@
 //! The text form of `money`, a number of cents, as the C locale has it: `-$1,234.50`.
 
+use crate::Result;
 use crate::blanks::{is_blank, trim};
-use crate::{DatumError, Result};
+use sql_error::SqlError;
 
 /// Reads `1234.5`, `$1,234.50`, and for a negative amount `-$1`, `$-1`, `1-` or `(1)`. Rounds to cents.
 pub(crate) fn parse(input: &str) -> Result<i64> {
@@ -13,7 +14,7 @@ pub(crate) fn parse(input: &str) -> Result<i64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let may_follow = |c: char| is_blank(c) || matches!(c, ')' | '-' | '+' | '$');
     if fraction.contains('.') || !suffix.chars().all(may_follow) {
-        return Err(DatumError::invalid_syntax("money", input));
+        return Err(SqlError::invalid_syntax("money", input));
     }
     let digits = |text| str::bytes(text).filter(u8::is_ascii_digit).map(|b| i128::from(b - b'0'));
     let thousandths = digits(whole)
@@ -22,7 +23,7 @@ pub(crate) fn parse(input: &str) -> Result<i64> {
     let cents = thousandths.saturating_add(5) / 10;
     let is_negative = signed.starts_with(['-', '(']) || suffix.contains('-');
     i64::try_from(if is_negative { -cents } else { cents })
-        .map_err(|_| DatumError::value_out_of_range("money", input))
+        .map_err(|_| SqlError::value_out_of_range("money", input))
 }
 
 pub(crate) fn format(cents: i64, out: &mut String) {

@@ -8,7 +8,8 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
 /// Address families in the binary form.
 const FAMILY_IPV4: u8 = 2;
@@ -31,18 +32,18 @@ impl Inet {
     /// # Errors
     /// 22P02.
     pub fn parse(input: &str) -> Result<Self> {
-        read(input, false).ok_or_else(|| DatumError::invalid_syntax("inet", input))
+        read(input, false).ok_or_else(|| SqlError::invalid_syntax("inet", input))
     }
 
     /// # Errors
     /// 22P02, also if bits are set after the prefix.
     pub fn parse_cidr(input: &str) -> Result<Self> {
-        let cidr = read(input, true).ok_or_else(|| DatumError::invalid_syntax("cidr", input))?;
+        let cidr = read(input, true).ok_or_else(|| SqlError::invalid_syntax("cidr", input))?;
         let message = || format!("invalid cidr value: \"{input}\"");
-        cidr.checked_cidr(|| DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message()))
+        cidr.checked_cidr(|| SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message()))
     }
 
-    fn checked_cidr(self, error: impl Fn() -> DatumError) -> Result<Self> {
+    fn checked_cidr(self, error: impl Fn() -> SqlError) -> Result<Self> {
         if self == self.network() {
             Ok(self)
         } else {
@@ -161,7 +162,7 @@ impl Inet {
         let name = if is_cidr { "cidr" } else { "inet" };
         let invalid = |what: &str| {
             let message = format!("invalid {what}external \"{name}\" value");
-            DatumError::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
+            SqlError::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
         };
         let (address, prefix) = match input {
             [FAMILY_IPV4, prefix, _, 4, octets @ ..] => {

@@ -1,6 +1,7 @@
 //! A cursor over one value in the binary format, from which each type reads its fields.
 
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) struct Reader<'a> {
     pub(crate) rest: &'a [u8],
@@ -12,7 +13,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
         metering::step();
         let (head, rest) = self.rest.split_at_checked(length).ok_or_else(|| {
-            DatumError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
+            SqlError::new(sqlstate::PROTOCOL_VIOLATION, "insufficient data left in message")
         })?;
         self.rest = rest;
         Ok(head)
@@ -57,7 +58,7 @@ impl<'a> Reader<'a> {
         match self.array()? {
             [1] => self.text(),
             [version] => {
-                Err(DatumError::new("XX000", format!("unsupported {ty} version number {version}")))
+                Err(SqlError::new("XX000", format!("unsupported {ty} version number {version}")))
             }
         }
     }
@@ -75,7 +76,7 @@ impl<'a> Reader<'a> {
 pub fn text_of(bytes: &[u8]) -> Result<&str> {
     let invalid = |bytes: &[u8]| {
         let shown: Vec<String> = bytes.iter().take(4).map(|b| format!("0x{b:02x}")).collect();
-        DatumError::new(
+        SqlError::new(
             sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
             format!("invalid byte sequence for encoding \"UTF8\": {}", shown.join(" ")),
         )
@@ -91,6 +92,6 @@ pub fn text_of(bytes: &[u8]) -> Result<&str> {
     Ok(text)
 }
 
-pub(crate) fn bad_format() -> DatumError {
-    DatumError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
+pub(crate) fn bad_format() -> SqlError {
+    SqlError::new(sqlstate::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")
 }

@@ -3,10 +3,9 @@
 //! Their text is a name, which only a catalog can look up. So the caller gives the lookup, and this module finds the values.
 
 use crate::types::defined::{Composite, DefinedKind};
-use crate::{
-    ArrayValue, ColumnType, Datum, DatumError, DefinedType, RecordValue, SqlType, TypeContext,
-};
+use crate::{ArrayValue, ColumnType, Datum, DefinedType, RecordValue, SqlType, TypeContext};
 use metering::Metered;
+use sql_error::SqlError;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +49,7 @@ pub fn with_names<'a>(value: &'a Datum, ty: &SqlType, lookup: NameLookup<'_>) ->
 ///
 /// # Errors
 /// Those of both.
-pub fn parse<E: From<DatumError>>(
+pub fn parse<E: From<SqlError>>(
     ty: &ColumnType,
     input: &str,
     ctx: &TypeContext,

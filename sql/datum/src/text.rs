@@ -6,10 +6,11 @@ use crate::ltree::{self, LabelPattern, PathPattern};
 use crate::search::{Config, Dictionary};
 use crate::vector::Vector;
 use crate::{
-    BitString, ByteaOutput, ColumnType, Cube, Datum, DatumError, Figure, Hstore, Inet, Interval,
-    JsonPath, Multirange, Range, Result, SqlType, TsQuery, TsVector, TypeContext, datetime, float,
-    json, macaddr, money, sqlstate, typmod, xml,
+    BitString, ByteaOutput, ColumnType, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath,
+    Multirange, Range, Result, SqlType, TsQuery, TsVector, TypeContext, datetime, float, json,
+    macaddr, money, typmod, xml,
 };
+use sql_error::{SqlError, sqlstate};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -134,7 +135,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
             None => defined.value_named(input)?,
         },
         SqlType::Record => {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "input of anonymous composite types is not implemented",
             ));
@@ -219,7 +220,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
             array::format_vector(v, ctx, out)
         }
         Datum::Array(_) | Datum::Record(_) => {
-            if containers::format::<DatumError>(datum, ty, ctx, out, &mut |_| Ok(())).is_err() {
+            if containers::format::<SqlError>(datum, ty, ctx, out, &mut |_| Ok(())).is_err() {
                 out.push_str("...");
             }
         }
@@ -232,7 +233,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
 /// # Errors
 /// 54000 if the text is too long; those of `progress`.
 #[inline]
-pub fn try_format<E: From<DatumError>>(
+pub fn try_format<E: From<SqlError>>(
     datum: &Datum,
     ty: &SqlType,
     ctx: &TypeContext,
@@ -287,11 +288,10 @@ fn parse_int<T: TryFrom<i64>>(input: &str, name: &'static str) -> Result<T> {
     let text = trim(input);
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(DatumError::invalid_syntax(name, input));
+        return Err(SqlError::invalid_syntax(name, input));
     }
     let wide = text.parse::<i64>().ok();
-    wide.and_then(|v| T::try_from(v).ok())
-        .ok_or_else(|| DatumError::value_out_of_range(name, input))
+    wide.and_then(|v| T::try_from(v).ok()).ok_or_else(|| SqlError::value_out_of_range(name, input))
 }
 
 /// Any unambiguous beginning of true, false, yes, no, on, off; 1 and 0.
@@ -303,7 +303,7 @@ fn parse_bool(input: &str) -> Result<bool> {
     } else if begins("false", 1) || begins("no", 1) || begins("off", 2) || word == "0" {
         Ok(false)
     } else {
-        Err(DatumError::invalid_syntax("boolean", input))
+        Err(SqlError::invalid_syntax("boolean", input))
     }
 }
 
@@ -312,13 +312,10 @@ fn parse_oid(input: &str, name: &str) -> Result<u32> {
     let text = trim(input);
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(DatumError::invalid_syntax(name, input));
+        return Err(SqlError::invalid_syntax(name, input));
     }
     let fits = |v: i64| u32::try_from(v).ok().or_else(|| i32::try_from(v).ok().map(|v| v as u32));
-    text.parse::<i64>()
-        .ok()
-        .and_then(fits)
-        .ok_or_else(|| DatumError::value_out_of_range(name, input))
+    text.parse::<i64>().ok().and_then(fits).ok_or_else(|| SqlError::value_out_of_range(name, input))
 }
 
 fn parse_regtype(input: &str) -> Result<u32> {
@@ -332,7 +329,7 @@ fn parse_regtype(input: &str) -> Result<u32> {
     let lower = text.to_ascii_lowercase();
     let bare = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
     SqlType::from_name(bare).map(|ty| ty.oid()).ok_or_else(|| {
-        DatumError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{text}\" does not exist"))
+        SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{text}\" does not exist"))
     })
 }
 
@@ -350,7 +347,7 @@ fn parse_bytea(input: &str) -> Result<Vec<u8>> {
 
 /// Hexadecimal pairs, with blanks between them: also `decode(…, 'hex')`.
 pub fn parse_hex(hex: &str) -> Result<Vec<u8>> {
-    let error = |message: String| DatumError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
+    let error = |message: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     let mut out = Vec::with_capacity(hex.len() / 2);
     let mut chars = hex.chars();
     let digit = |c: char| {
@@ -385,7 +382,7 @@ pub fn parse_bytea_escape(input: &str) -> Result<Vec<u8>> {
                 at += 4;
             }
             (b'\\', _) => {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_TEXT_REPRESENTATION,
                     "invalid input syntax for type bytea",
                 ));
@@ -422,7 +419,7 @@ pub fn format_bytea(bytes: &[u8], form: ByteaOutput, out: &mut String) {
 
 /// 32 hexadecimal digits, a hyphen allowed after each group of four, braces allowed around all.
 fn parse_uuid(input: &str) -> Result<[u8; 16]> {
-    let error = || DatumError::invalid_syntax("uuid", input);
+    let error = || SqlError::invalid_syntax("uuid", input);
     let body = match input.strip_prefix('{') {
         Some(rest) => rest.strip_suffix('}').ok_or_else(error)?,
         None => input,

@@ -3,9 +3,8 @@
 
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE};
 use crate::interval_fields::{IntervalField, interval_least_field};
-use crate::{
-    ArrayValue, ColumnType, Datum, DatumError, Interval, Numeric, Result, SqlType, sqlstate,
-};
+use crate::{ArrayValue, ColumnType, Datum, Interval, Numeric, Result, SqlType};
+use sql_error::{SqlError, sqlstate};
 
 /// Fits a value to the type's modifier. `explicit` casts cut texts that are too long; assignment refuses them (22001)
 /// unless only blanks are cut. The value must be of the type already.
@@ -83,7 +82,7 @@ fn fit_text<'a>(
         return Ok(None);
     };
     if !explicit && text[end..].bytes().any(|b| b != b' ') {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::STRING_DATA_RIGHT_TRUNCATION,
             format!("value too long for type {}", ty.name()),
         ));
@@ -96,7 +95,7 @@ fn apply_numeric(n: Numeric, ty: &ColumnType) -> Result<Numeric> {
         return Ok(n);
     };
     let overflow = |detail: String| {
-        DatumError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow")
+        SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow")
             .with_detail(detail)
     };
     if n.is_nan() {
@@ -198,7 +197,7 @@ mod tests {
             match apply(n.into(), &ColumnType::numeric(p, s), false) {
                 Ok(Datum::Numeric(n)) => n.to_string(),
                 Ok(_) => unreachable!("a numeric stays one"),
-                Err(error) => error.detail.unwrap(),
+                Err(error) => error.detail.clone().unwrap(),
             }
         };
         assert_eq!(fit("10.505", 12, 2), "10.51");

@@ -2,7 +2,8 @@
 //!
 //! Entities are never expanded, and nothing outside the text is read.
 
-use crate::{DatumError, Result};
+use crate::Result;
+use sql_error::SqlError;
 use std::collections::HashSet;
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 
@@ -14,14 +15,14 @@ pub fn check(text: &str, must_be_document: bool) -> Result<()> {
     let as_document = || well_formed(Tokenizer::from(text), true);
     if must_be_document {
         return as_document()
-            .map_err(|why| DatumError::new("2200M", "invalid XML document").with_detail(why));
+            .map_err(|why| SqlError::new("2200M", "invalid XML document").with_detail(why));
     }
     // Content may have a declaration, and a document type if it is a document.
     let start = declaration_length(text).unwrap_or(0);
     let content = well_formed(Tokenizer::from_fragment(text, start..text.len()), false);
     content
         .or_else(|why| as_document().or(Err(why)))
-        .map_err(|why| DatumError::new("2200N", "invalid XML content").with_detail(why))
+        .map_err(|why| SqlError::new("2200N", "invalid XML content").with_detail(why))
 }
 
 /// As PostgreSQL prints it: the declaration is left out unless it has another version than 1.0 or says `standalone`, and never names

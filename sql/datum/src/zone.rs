@@ -6,14 +6,15 @@
 mod abbreviation;
 mod posix;
 
+use crate::Result;
 use crate::blanks::TrimBlanks;
 use crate::calendar::{civil_from_days, days_from_civil};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
-use crate::{DatumError, Result, sqlstate};
 use chrono::{DateTime, NaiveDateTime, Offset, TimeZone as _};
 use chrono_tz::{OffsetComponents, OffsetName, Tz};
 use posix::PosixZone;
 use serde::{Deserialize, Serialize};
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -49,7 +50,7 @@ impl TimeZone {
     /// Bare numbers are POSIX-signed except in `SET timezone TO 2`, which uses [`TimeZone::from_hours`].
     pub fn parse(name: &str) -> Result<Self> {
         Self::lookup(name).ok_or_else(|| {
-            DatumError::new(
+            SqlError::new(
                 sqlstate::INVALID_PARAMETER_VALUE,
                 format!("time zone \"{name}\" not recognized"),
             )

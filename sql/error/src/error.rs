@@ -2,11 +2,10 @@
 //! ErrorResponse and NoticeResponse.
 
 use admission::wait_limit::Interrupt;
-use catalog::{ColumnId, Oid, TableDescriptor};
 use core_domain::{Key, KvError, RangeId, TableId, TxnId};
 use std::fmt;
 
-pub type SqlResult<T> = Result<T, SqlError>;
+pub type SqlResult<T, E = SqlError> = Result<T, E>;
 
 /// PostgreSQL's words for a SERIALIZABLE transaction that has read what another changed.
 pub const READ_WRITE_DEPENDENCIES: &str =
@@ -73,7 +72,7 @@ pub struct Fields {
     /// What an error from below is about, until the session has put it into words.
     pub about: Option<About>,
     /// The table and the columns whose stored values `detail` shows.
-    pub shown_columns: Option<(Oid, Vec<ColumnId>)>,
+    pub shown_columns: Option<(u32, Vec<u16>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,19 +176,22 @@ impl SqlError {
         self
     }
 
-    /// Marks `detail` as showing the values of these columns, by ordinal.
-    pub fn showing(
-        mut self,
-        table: &TableDescriptor,
-        ordinals: impl IntoIterator<Item = usize>,
-    ) -> Self {
-        let columns = ordinals.into_iter().map(|ordinal| table.columns[ordinal].id);
-        self.shown_columns = Some((table.oid, columns.collect()));
+    /// Marks `detail` as showing the values of these columns: a table's OID, and the ids of its columns.
+    pub fn showing(mut self, columns: (u32, Vec<u16>)) -> Self {
+        self.shown_columns = Some(columns);
         self
     }
 
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Sets the position unless a more exact one is there.
+    pub fn at(mut self, position: impl Into<Option<u32>>) -> Self {
+        if self.position.is_none() {
+            self.position = position.into();
+        }
         self
     }
 
@@ -239,7 +241,7 @@ impl SqlError {
 
 impl fmt::Display for SqlError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.severity.as_str(), self.message)
+        f.write_str(&self.message)
     }
 }
 
@@ -334,61 +336,8 @@ impl From<KvError> for SqlError {
     }
 }
 
-impl From<syntax::PlanError> for SqlError {
-    fn from(error: syntax::PlanError) -> Self {
-        Self::from_below(error.sqlstate, error.message, error.detail, error.hint)
-            .with_position(error.position)
-            .fatal_if_it_ends_the_connection()
+impl From<metering::OutOfMemory> for SqlError {
+    fn from(refusal: metering::OutOfMemory) -> Self {
+        Self::new(crate::sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(refusal.to_string())
     }
-}
-
-impl From<expr::ExprError> for SqlError {
-    fn from(error: expr::ExprError) -> Self {
-        if let Some(original) = error.original.as_ref().and_then(|own| own.0.downcast_ref::<Self>())
-        {
-            return original.clone();
-        }
-        let below = (*error).clone();
-        Self::from_below(below.sqlstate, below.message, below.detail, below.hint)
-            .with_position(below.position)
-            .fatal_if_it_ends_the_connection()
-    }
-}
-
-impl From<catalog::CatalogError> for SqlError {
-    fn from(error: catalog::CatalogError) -> Self {
-        Self::from_below(error.sqlstate, error.message, error.detail, error.hint)
-    }
-}
-
-impl From<datum::DatumError> for SqlError {
-    fn from(error: datum::DatumError) -> Self {
-        Self::from_below(error.sqlstate, error.message, error.detail, error.hint)
-    }
-}
-
-impl SqlError {
-    /// The crates below know no severity.
-    fn fatal_if_it_ends_the_connection(mut self) -> Self {
-        if ends_connection(&self) {
-            self.severity = Severity::Fatal;
-        }
-        self
-    }
-
-    /// What an error of any crate below consists of.
-    fn from_below(
-        sqlstate: impl Into<String>,
-        message: String,
-        detail: Option<String>,
-        hint: Option<String>,
-    ) -> Self {
-        let sqlstate = sqlstate.into();
-        Self(Box::new(Fields { sqlstate, message, detail, hint, ..Fields::default() }))
-    }
-}
-
-/// Errors that came by way of an expression, which knows no severity, and end the connection.
-fn ends_connection(error: &SqlError) -> bool {
-    matches!(error.sqlstate.as_str(), "57P01" | "57P02" | "25P04")
 }

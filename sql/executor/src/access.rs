@@ -20,8 +20,9 @@ use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -10,9 +10,10 @@ use datum::Datum;
 use expr::{BoundFunction, BoundRoutine, EvalContext, Expr};
 use futures::future::BoxFuture;
 use plan::stack::{Deep, check_stack};
+use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Where an expression is evaluated: in a statement, or in the body of a routine.

@@ -14,7 +14,7 @@ use core_domain::{Key, KvWrites, TableId, Value};
 use datum::Datum;
 use plan::DdlPlan;
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;

@@ -6,7 +6,7 @@ use crate::unseen::Unseen;
 use crate::{distribution, oltp, rows, write};
 use datum::Datum;
 use plan::{CteId, OltpPlan, Plan, Tag, WithPart};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub enum Produced {

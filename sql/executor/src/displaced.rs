@@ -20,8 +20,8 @@ use core_domain::{
 };
 use datum::Datum;
 use parking_lot::Mutex;
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 
 /// Those of one transaction. They outlast ROLLBACK TO: it stays true that the snapshot shows them.

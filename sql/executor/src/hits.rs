@@ -5,7 +5,7 @@ use catalog::keys::{IndexKeys, RowKeys};
 use catalog::rows::RowView;
 use core_domain::{Key, PackedRows, Value};
 use datum::{Datum, SqlType, memcmp};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// One page.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use core_domain::{
     WaitPolicy,
 };
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::ops::Range;
 use std::sync::Arc;
 

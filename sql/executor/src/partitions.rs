@@ -6,7 +6,8 @@ use catalog::{RowKey, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::{Datum, SqlType, tid};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// An index number that no index has.

@@ -14,8 +14,9 @@ use crate::stream::{RowSource, RowStream, locks_rows};
 use crate::suspended::Query;
 use async_trait::async_trait;
 use plan::{Plan, Tag};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Rows that are locked and handed on at once, however many are asked for.

@@ -5,8 +5,8 @@
 
 use core_domain::{Key, PageBuilder, ScanOptions, Span, SpansPage, Value};
 use parking_lot::Mutex;
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 

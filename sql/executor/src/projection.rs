@@ -2,7 +2,8 @@
 
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 
 /// Bytes that one row's computed values may take; they are in memory at once.
 const ROW_BYTES_MAX: usize = 1 << 30;

@@ -18,7 +18,7 @@ use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Unlock, Value};
 use plan::RowLock;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::slice::from_ref;
 
 /// Locks rows that a query has found, and lets those go that are deleted.

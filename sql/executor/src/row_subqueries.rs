@@ -5,7 +5,8 @@ use crate::execution::ExecContext;
 use crate::rows;
 use datum::Datum;
 use plan::{RowCheck, Subqueries, WritePlan};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 #[derive(Clone, Copy)]

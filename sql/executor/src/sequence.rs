@@ -20,7 +20,7 @@ use core_domain::{
 };
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -11,7 +11,7 @@ use crate::parts::{self, FirstPart};
 use crate::stream::{ColumnDesc, RowStream};
 use datum::Datum;
 use plan::{Plan, Planned, Tag, UtilityPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub enum Outcome {

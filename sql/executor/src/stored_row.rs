@@ -13,7 +13,8 @@
 use crate::table_code::TableCode;
 use core_domain::Value;
 use datum::{Datum, SqlType};
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The columns that a statement picks of a table's rows, by ordinal.

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
 use datum::ColumnType;
 use plan::{Plan, RelationUse};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

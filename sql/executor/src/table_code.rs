@@ -24,7 +24,7 @@ use datum::{Datum, TypeContext, codec};
 use expr::{EvalContext, Expr};
 use parking_lot::RwLock;
 use plan::{Check, InsertSource, OltpPlan, Plan, WriteOp};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 

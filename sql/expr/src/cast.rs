@@ -8,7 +8,7 @@ mod vectors;
 pub use records::redefine;
 
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::routines::{self, display_name, type_oid};
 use crate::tree::bound_cast::Method;
 use crate::tree::{BoundCast, Volatility};
@@ -20,6 +20,7 @@ use datum::{
 };
 use metering::ALLOWANCE;
 use records::convert_record;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// How much a conversion was asked for.
@@ -261,7 +262,7 @@ fn read_input(ty: &ColumnType, text: &str, ctx: &EvalContext<'_>) -> EvalResult 
             (crate::registry::library().check_jsonpath)(&path, ctx)?;
             Ok(path.into())
         }
-        Record => Err(ExprError::unsupported("input of anonymous composite types")),
+        Record => Err(SqlError::not_supported("input of anonymous composite types")),
         _ => Ok(datum::text::parse(ty, text, ctx.types)?),
     }
 }
@@ -303,17 +304,17 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     }
     let found = match ty {
         SqlType::Regclass => ctx.facts.object_names().relation_oid(name).ok_or_else(|| {
-            ExprError::new("42P01", format!("relation \"{}\" does not exist", display_name(name)))
+            SqlError::new("42P01", format!("relation \"{}\" does not exist", display_name(name)))
         }),
         SqlType::Regtype => type_oid(name, ctx)?
-            .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist"))),
+            .ok_or_else(|| SqlError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
         SqlType::Regnamespace => ctx.facts.object_names().namespace_oid(name).ok_or_else(|| {
-            ExprError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
+            SqlError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
         _ => ctx.facts.object_names().role_oid(name).ok_or_else(|| {
-            ExprError::new("42704", format!("role \"{}\" does not exist", unquoted()))
+            SqlError::new("42704", format!("role \"{}\" does not exist", unquoted()))
         }),
     };
     found.map(Datum::Oid)
@@ -440,7 +441,7 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             (Datum::Int4(v), _) => Ok(Datum::Oid(*v as u32)),
             (_, Some(v)) => u32::try_from(v)
                 .map(Datum::Oid)
-                .map_err(|_| ExprError::new("22003", "OID out of range")),
+                .map_err(|_| SqlError::new("22003", "OID out of range")),
             _ => read_text(&value, from, to, ctx),
         },
         to => read_text(&value, from, to, ctx),
@@ -455,7 +456,7 @@ fn to_vector(
     ctx: &EvalContext<'_>,
 ) -> EvalResult {
     if array.dims.len() > 1 || array.items.contains(&Datum::Null) {
-        return Err(ExprError::datatype_mismatch(format!("array is not a valid {to}")));
+        return Err(SqlError::datatype_mismatch(format!("array is not a valid {to}")));
     }
     let dims = array.dims.iter().map(|dim| datum::ArrayDim { lower: 0, ..*dim }).collect();
     let element = to.element_type().unwrap_or(SqlType::Oid);
@@ -514,7 +515,7 @@ fn bits_to_integer(bits: &BitString, to: &SqlType) -> EvalResult {
     match (to, bits.len()) {
         (SqlType::Int4, ..=32) => Ok(Datum::Int4(number() as i32)),
         (SqlType::Int8, ..=64) => Ok(Datum::Int8(number())),
-        _ => Err(ExprError::out_of_range(&to.name())),
+        _ => Err(SqlError::out_of_range(&to.name())),
     }
 }
 
@@ -525,7 +526,7 @@ fn bytes_to_integer(bytes: &[u8], to: &SqlType) -> EvalResult {
         (SqlType::Int2, ..=2) => Ok(Datum::Int2(number() as i16)),
         (SqlType::Int4, ..=4) => Ok(Datum::Int4(number() as i32)),
         (SqlType::Int8, ..=8) => Ok(Datum::Int8(number())),
-        _ => Err(ExprError::out_of_range(&to.name())),
+        _ => Err(SqlError::out_of_range(&to.name())),
     }
 }
 
@@ -534,10 +535,10 @@ fn bytes_to_integer(bytes: &[u8], to: &SqlType) -> EvalResult {
 pub fn integer(wide: i64, to: &SqlType) -> EvalResult {
     match to {
         SqlType::Int2 => {
-            i16::try_from(wide).map(Datum::Int2).map_err(|_| ExprError::out_of_range("smallint"))
+            i16::try_from(wide).map(Datum::Int2).map_err(|_| SqlError::out_of_range("smallint"))
         }
         SqlType::Int4 => {
-            i32::try_from(wide).map(Datum::Int4).map_err(|_| ExprError::out_of_range("integer"))
+            i32::try_from(wide).map(Datum::Int4).map_err(|_| SqlError::out_of_range("integer"))
         }
         _ => Ok(Datum::Int8(wide)),
     }
@@ -552,7 +553,7 @@ fn round_float(v: f64, to: &SqlType) -> EvalResult {
         _ => 9_223_372_036_854_775_808.0,
     };
     if rounded.is_nan() || rounded < -limit || rounded >= limit {
-        return Err(ExprError::out_of_range(&to.name()));
+        return Err(SqlError::out_of_range(&to.name()));
     }
     integer(rounded as i64, to)
 }
@@ -607,10 +608,10 @@ fn to_real(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -
 fn narrow(v: f64) -> Result<f32> {
     let narrow = v as f32;
     if narrow.is_infinite() && v.is_finite() {
-        return Err(ExprError::new("22003", "value out of range: overflow"));
+        return Err(SqlError::new("22003", "value out of range: overflow"));
     }
     if narrow == 0.0 && v != 0.0 {
-        return Err(ExprError::new("22003", "value out of range: underflow"));
+        return Err(SqlError::new("22003", "value out of range: underflow"));
     }
     Ok(narrow)
 }
@@ -632,7 +633,7 @@ fn to_string_type(value: Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<
         (Datum::Int4(v), _) if *to == SqlType::Char => {
             return match i8::try_from(v) {
                 Ok(v) => Ok(Datum::Char(v as u8)),
-                Err(_) => Err(ExprError::new("22003", "\"char\" out of range")),
+                Err(_) => Err(SqlError::new("22003", "\"char\" out of range")),
             };
         }
         (value, from) => output_text(&value, from, ctx)?.into(),
@@ -722,13 +723,13 @@ fn jsonb_mismatch(json: &datum::Jsonb, to: &str) -> EvalResult {
         datum::Jsonb::Array(_) => "array",
         datum::Jsonb::Object(_) => "object",
     };
-    Err(ExprError::invalid_parameter(format!("cannot cast jsonb {what} to type {to}")))
+    Err(SqlError::invalid_parameter(format!("cannot cast jsonb {what} to type {to}")))
 }
 
 /// The cast from `macaddr8`.
 fn narrowed_macaddr(address: [u8; 8]) -> EvalResult {
     match address {
         [a, b, c, 0xff, 0xfe, d, e, f] => Ok(Datum::Macaddr([a, b, c, d, e, f])),
-        _ => Err(ExprError::new("22003", "macaddr8 data out of range to convert to macaddr")),
+        _ => Err(SqlError::new("22003", "macaddr8 data out of range to convert to macaddr")),
     }
 }

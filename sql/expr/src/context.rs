@@ -1,8 +1,9 @@
 //! Everything an evaluation may depend on besides the row. Made once per statement execution (or batch): cheap.
 
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::session_facts::SessionFacts;
 use datum::{Datum, TypeContext};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// Borrowed, so that the row path allocates nothing for it. `Sync`: DataFusion evaluates on many threads.
@@ -52,7 +53,7 @@ impl<'a> EvalContext<'a> {
         self.params
             .get(index)
             .cloned()
-            .ok_or_else(|| ExprError::new("42P02", format!("there is no parameter ${}", index + 1)))
+            .ok_or_else(|| SqlError::new("42P02", format!("there is no parameter ${}", index + 1)))
     }
 
     /// The value of a setting that every session has.
@@ -62,7 +63,7 @@ impl<'a> EvalContext<'a> {
     pub fn setting(&self, name: &str) -> Result<String> {
         self.facts
             .setting(name)?
-            .ok_or_else(|| ExprError::unsupported(format!("reading {name} outside a session")))
+            .ok_or_else(|| SqlError::not_supported(format!("reading {name} outside a session")))
     }
 
     #[inline]

@@ -1,13 +1,14 @@
 //! `Expr` on one row of values. Three-valued logic; subexpressions that need not run do not.
 
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::limits::{DIMENSIONS_MAX, check_length, too_large};
 use crate::tree::value_set::ValueSet;
 use crate::tree::{BoolTest, BoundFunction, Comparison, Expr, RowPair, Subscript, Volatility};
 use crate::work::weight_of;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use metering::ALLOWANCE;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl Expr {
@@ -19,7 +20,7 @@ impl Expr {
         match self {
             Self::Const(value, _) => Ok(value.clone()),
             Self::Column { index, .. } => row.get(*index).cloned().ok_or_else(|| {
-                ExprError::internal(format!("no column {index} in a row of {}", row.len()))
+                SqlError::internal(format!("no column {index} in a row of {}", row.len()))
             }),
             Self::Param { index, .. } => ctx.param(*index),
             Self::Call { func, args, .. } => call(func, args, row, ctx),
@@ -115,12 +116,12 @@ impl Expr {
                 .get(*depth)
                 .and_then(|row| row.get(*index))
                 .cloned()
-                .ok_or_else(|| ExprError::internal(format!("no outer column {depth}.{index}"))),
+                .ok_or_else(|| SqlError::internal(format!("no outer column {depth}.{index}"))),
             Self::Subquery { index, .. } => ctx
                 .subqueries
                 .get(*index)
                 .cloned()
-                .ok_or_else(|| ExprError::internal(format!("subquery {index} was not run"))),
+                .ok_or_else(|| SqlError::internal(format!("subquery {index} was not run"))),
             Self::Unknown { text, .. } => Ok(Datum::from(text.clone())),
         }
     }
@@ -343,7 +344,7 @@ fn array(elements: &[Expr], ty: &SqlType, row: &[Datum], ctx: &EvalContext<'_>) 
 /// Arrays of equal shape become the slices of one with a dimension more.
 pub fn stack_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult {
     let mismatch = || {
-        ExprError::new(
+        SqlError::new(
             "2202E",
             "multidimensional arrays must have array expressions with matching dimensions",
         )
@@ -370,7 +371,7 @@ pub fn stack_arrays(element: SqlType, values: Vec<Datum>) -> EvalResult {
         return Ok(Datum::Array(Arc::new(ArrayValue::empty(element))));
     }
     if inner.len() >= DIMENSIONS_MAX {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "54000",
             format!(
                 "number of array dimensions ({}) exceeds the maximum allowed ({DIMENSIONS_MAX})",
@@ -437,7 +438,7 @@ fn subscript(
         let Subscript::Slice { lower, upper } = part else { return Ok(Datum::Null) };
         let end = |bound: &Option<Expr>, default: i32| match bound {
             None => Ok(Some(default)),
-            Some(bound) => Ok::<_, ExprError>(bound.eval(row, ctx)?.as_i64().map(|v| v as i32)),
+            Some(bound) => Ok::<_, SqlError>(bound.eval(row, ctx)?.as_i64().map(|v| v as i32)),
         };
         let (Some(from), Some(to)) =
             (end(lower, dim.lower)?, end(upper, dim.lower + dim.length - 1)?)

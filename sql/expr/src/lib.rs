@@ -30,7 +30,7 @@
 //! context              EvalContext: all that an evaluation sees besides the row
 //! session_facts        what kernels may ask of a session
 //! bound_routine        a routine of the catalog with the types of one call
-//! ctype, error         letters and their cases; ExprError
+//! ctype, error         letters and their cases; the results of evaluation
 //! ```
 //!
 //! Absences: expr knows no tables, no rows on disk, no sessions (it asks `SessionFacts`), no async, no parser. It registers no
@@ -67,7 +67,7 @@ pub use bound_routine::{BoundRoutine, RoutineForm};
 pub use cast::CoercionContext;
 pub use context::{EvalContext, OwnedContext};
 pub use ctype::Ctype;
-pub use error::{EvalResult, ExprError, Result};
+pub use error::{EvalResult, Result, wrong_arguments};
 pub use evaluate::stack_arrays;
 pub use resolve::{
     AggregateCall, CallOptions, ParamModifier, ParamTypes, ResolvedCall, Resolver, SetCall,

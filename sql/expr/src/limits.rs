@@ -1,7 +1,8 @@
 //! The largest size of a value, and the checks that kernels make before they allocate one.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::Datum;
+use sql_error::SqlError;
 
 /// Bytes in one value, about what PostgreSQL allows.
 pub const VALUE_BYTES_MAX: usize = 0x3fff_ffff;
@@ -26,8 +27,8 @@ pub fn check_items(items: &[Datum]) -> Result<()> {
     check_bytes(items.iter().map(Datum::size_bytes).sum())
 }
 
-pub fn too_large() -> ExprError {
-    ExprError::new("54000", "requested length too large")
+pub fn too_large() -> SqlError {
+    SqlError::new("54000", "requested length too large")
 }
 
 /// `MAXDIM`.

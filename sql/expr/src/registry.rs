@@ -15,7 +15,7 @@
 
 use crate::accumulator::Accumulator;
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::tree::{
     AggregateDef, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind, Kernel, SetKernel,
     Volatility,
@@ -23,6 +23,7 @@ use crate::tree::{
 use crate::window::WindowFunction;
 use datum::search::Config;
 use datum::{JsonPath, Since, SqlType};
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
 
@@ -215,7 +216,7 @@ impl Registry {
         let function = self.define(
             signature,
             true,
-            FunctionKind::Scalar(|args, _| Err(ExprError::wrong_arguments(args))),
+            FunctionKind::Scalar(|args, _| Err(crate::wrong_arguments(args))),
         );
         let operator = operators.into_iter().find(|operator| operator.args == function.args);
         function.kind = operator.expect("an operator has the function's arguments").kind;

@@ -6,12 +6,13 @@
 use crate::accumulator::Accumulator;
 use crate::bound_routine::{BoundRoutine, RoutineForm};
 use crate::context::EvalContext;
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::tree::{
     AggregateDef, AggregateSteps, ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef,
     FunctionKind, Invocation, Volatility,
 };
 use datum::{ColumnType, Datum, RecordShape, SqlType};
+use sql_error::SqlError;
 use std::sync::{Arc, LazyLock};
 
 impl BoundRoutine {
@@ -133,7 +134,7 @@ static STAND_INS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
 });
 
 fn routine<'a>(call: &Invocation<'a>) -> Result<&'a Arc<BoundRoutine>> {
-    call.bound.routine.as_ref().ok_or_else(|| ExprError::internal("a stand-in has no routine"))
+    call.bound.routine.as_ref().ok_or_else(|| SqlError::internal("a stand-in has no routine"))
 }
 
 fn accumulator(function: &BoundFunction) -> Box<dyn Accumulator> {
@@ -170,7 +171,7 @@ impl Accumulator for Stepwise {
     }
 
     fn merge(&mut self, _state: Vec<Datum>) -> Result<()> {
-        Err(ExprError::unsupported("combining partial states of a user-defined aggregate"))
+        Err(SqlError::not_supported("combining partial states of a user-defined aggregate"))
     }
 
     fn finish(&self, ctx: &EvalContext<'_>) -> EvalResult {

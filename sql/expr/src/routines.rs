@@ -5,13 +5,14 @@
 //! PostgreSQL's oids, but cannot be called. The same holds for the built-in trigger functions.
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::registry;
 use crate::tree::ArgPattern;
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use metering::Metered;
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -113,7 +114,7 @@ pub fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     let (name, arguments) = match (ty, text.split_once('(')) {
         (SqlType::Regproc, _) => (text, None),
         (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
-        (_, None) => return Err(ExprError::new("22P02", "expected a left parenthesis")),
+        (_, None) => return Err(SqlError::new("22P02", "expected a left parenthesis")),
     };
     ctx.facts.object_names().authorize_lookup(name.trim_blanks())?;
     let defined = ctx.facts.object_names().routines_named(name.trim_blanks());
@@ -132,9 +133,9 @@ pub fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     }
     let mut found = built_ins.into_iter().chain(defined).filter(|(_, own)| fits(own));
     match (found.next(), found.next()) {
-        (None, _) => Err(ExprError::new("42883", format!("function \"{text}\" does not exist"))),
+        (None, _) => Err(SqlError::new("42883", format!("function \"{text}\" does not exist"))),
         (Some(_), Some(_)) if arguments.is_none() => {
-            Err(ExprError::new("42725", format!("more than one function named \"{text}\"")))
+            Err(SqlError::new("42725", format!("more than one function named \"{text}\"")))
         }
         (Some((oid, _)), _) => Ok(oid),
     }
@@ -147,7 +148,7 @@ fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
 
 pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
     let list = text.strip_suffix(')');
-    let list = list.ok_or_else(|| ExprError::new("22P02", "expected a right parenthesis"))?;
+    let list = list.ok_or_else(|| SqlError::new("22P02", "expected a right parenthesis"))?;
     if list.trim_blanks().is_empty() {
         return Ok(Vec::new());
     }
@@ -162,7 +163,7 @@ pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
 pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
     type_oid(name, ctx)?
-        .ok_or_else(|| ExprError::new("42704", format!("type \"{name}\" does not exist")))
+        .ok_or_else(|| SqlError::new("42704", format!("type \"{name}\" does not exist")))
 }
 
 /// `"A".b` as the message shows it: `A.b`.

@@ -1,7 +1,8 @@
 //! `generate_series` over integers as an iterator, so that an executor can stream it.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::{Datum, SqlType};
+use sql_error::SqlError;
 
 /// The numbers of an integer `generate_series`, one at a time.
 #[derive(Clone, Debug)]
@@ -24,7 +25,7 @@ impl Integers {
         };
         let (Some(start), Some(stop), Some(step)) = (args[0].as_i64(), args[1].as_i64(), step)
         else {
-            return Err(ExprError::wrong_arguments(args));
+            return Err(crate::wrong_arguments(args));
         };
         if step == 0 {
             return Err(zero_step());
@@ -47,6 +48,6 @@ impl Iterator for Integers {
     }
 }
 
-pub fn zero_step() -> ExprError {
-    ExprError::invalid_parameter("step size cannot equal zero")
+pub fn zero_step() -> SqlError {
+    SqlError::invalid_parameter("step size cannot equal zero")
 }

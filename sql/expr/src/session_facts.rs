@@ -19,8 +19,9 @@ pub use objects::{
 };
 
 use crate::BoundRoutine;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::Datum;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// What statements commonly need for each row is a method of this trait. The rest is grouped into roles, and an implementation
@@ -48,7 +49,7 @@ pub trait SessionFacts: Send + Sync {
     fn warn(&self, _message: &str) {}
     /// `setseed`.
     fn set_random_state(&self, _state: u64) -> Result<()> {
-        Err(ExprError::unsupported("setseed()"))
+        Err(SqlError::not_supported("setseed()"))
     }
     /// Adds `step` to that state and answers it; `None` if the session has set none.
     fn advance_random_state(&self, _step: u64) -> Option<u64> {
@@ -57,7 +58,7 @@ pub trait SessionFacts: Send + Sync {
 
     /// Runs a routine of the catalog. Returns one value for each row.
     fn call_routine(&self, routine: &Arc<BoundRoutine>, _args: &[Datum]) -> Result<Vec<Datum>> {
-        Err(ExprError::unsupported(format!("calling function {} here", routine.name)))
+        Err(SqlError::not_supported(format!("calling function {} here", routine.name)))
     }
     /// How many triggers are running inside each other.
     fn trigger_depth(&self) -> u32 {
@@ -70,12 +71,12 @@ pub trait SessionFacts: Send + Sync {
     }
     /// `set_config`; answers the new value.
     fn set_setting(&self, name: &str, _value: Option<&str>, _is_local: bool) -> Result<String> {
-        Err(ExprError::unsupported(format!("set_config of \"{name}\"")))
+        Err(SqlError::not_supported(format!("set_config of \"{name}\"")))
     }
 
     /// The argument is a `regclass`.
     fn nextval(&self, _sequence: u32) -> Result<i64> {
-        Err(ExprError::unsupported("nextval()"))
+        Err(SqlError::not_supported("nextval()"))
     }
 
     fn sleep(&self, duration: std::time::Duration) -> Result<()> {

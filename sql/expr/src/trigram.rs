@@ -5,8 +5,9 @@
 
 use crate::context::EvalContext;
 use crate::ctype::{Ctype, is_alphanumeric};
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use metering::Metered;
+use sql_error::SqlError;
 
 pub type Trigram = [char; 3];
 
@@ -35,7 +36,7 @@ pub fn threshold(operator: &str, ctx: &EvalContext<'_>) -> Result<f64> {
         "<<%" | "%>>" => "pg_trgm.strict_word_similarity_threshold",
         _ => SIMILARITY_THRESHOLD,
     };
-    ctx.setting(name)?.parse().map_err(|_| ExprError::internal(format!("{name} is not a number")))
+    ctx.setting(name)?.parse().map_err(|_| SqlError::internal(format!("{name} is not a number")))
 }
 
 pub const SIMILARITY_THRESHOLD: &str = "pg_trgm.similarity_threshold";

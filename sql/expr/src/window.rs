@@ -2,8 +2,9 @@
 //! names the row whose value it wants. Aggregates in windows are the executor's: it feeds an `Accumulator` with the rows
 //! of each frame.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::Datum;
+use sql_error::SqlError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum WindowFunction {
@@ -102,7 +103,7 @@ impl WindowFunction {
 /// The first `rows % buckets` buckets have one row more.
 fn ntile(input: &WindowInput, buckets: i64) -> Result<Datum> {
     if buckets <= 0 {
-        return Err(ExprError::new("22014", "argument of ntile must be greater than zero"));
+        return Err(SqlError::new("22014", "argument of ntile must be greater than zero"));
     }
     let (rows, row) = (input.rows as i64, input.position as i64);
     let (size, larger) = (rows / buckets, rows % buckets);
@@ -121,7 +122,7 @@ fn shifted(input: &WindowInput, offset: i64) -> WindowValue {
 
 fn nth_value(frame: Frame, n: i64) -> Result<WindowValue> {
     if n <= 0 {
-        return Err(ExprError::new("22016", "argument of nth_value must be greater than zero"));
+        return Err(SqlError::new("22016", "argument of nth_value must be greater than zero"));
     }
     Ok(within(frame, frame.start + n as usize - 1))
 }

@@ -10,10 +10,11 @@
 //! `sql/functions/tests/it/hostile_arguments` holds everything in the registry to both rules.
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::limits::check_length;
 use datum::{Datum, Jsonb};
 use metering::UNITS_PER_CHECK;
+use sql_error::SqlError;
 use std::cell::Cell;
 use std::cmp::Ordering;
 use std::panic::{self, AssertUnwindSafe};
@@ -126,7 +127,7 @@ impl EvalContext<'_> {
                 Err(error) => panic::resume_unwind(Box::new(error)),
             });
         }));
-        sorted.map_err(|payload| match payload.downcast::<ExprError>() {
+        sorted.map_err(|payload| match payload.downcast::<SqlError>() {
             Ok(error) => *error,
             Err(panicked) => panic::resume_unwind(panicked),
         })

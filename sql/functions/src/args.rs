@@ -5,12 +5,13 @@ use datum::{
     ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn,
     Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
-use expr::{ExprError, Result};
+use expr::Result;
 use metering::Metered;
+use sql_error::SqlError;
 use std::sync::Arc;
 
 pub(crate) fn mismatch<T>(args: &[Datum]) -> Result<T> {
-    Err(ExprError::wrong_arguments(args))
+    Err(expr::wrong_arguments(args))
 }
 
 macro_rules! take {

@@ -3,7 +3,8 @@
 use crate::args::array;
 use datum::{ArrayValue, Datum};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation};
+use expr::{EvalResult, Invocation};
+use sql_error::SqlError;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ fn sort(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     if parts.len() > 1 && !element.has_equality() {
         let message =
             format!("could not identify a comparison function for type {}", element.name());
-        return Err(ExprError::unsupported_text(message));
+        return Err(SqlError::unsupported_text(message));
     }
     // NULLs inside a subarray compare as they do in any array: above all values.
     let nulls_are_low = source.dims.len() == 1 && nulls_first != is_descending;

@@ -5,7 +5,8 @@ use crate::strings::regex::check_parts;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use expr::limits::{check_bytes, check_items};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -57,7 +58,7 @@ fn register_shape(r: &mut Registry) {
         let (value, cut) = (array(args, 0)?, int4(args, 1)?);
         let length = value.dims.first().map_or(0, |dim| dim.length);
         if cut < 0 || cut > length {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "2202E",
                 format!("number of elements to trim must be between 0 and {length}"),
             ));
@@ -80,7 +81,7 @@ fn register_shape(r: &mut Registry) {
 fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (Some(Datum::Array(lengths)), element) = (args.get(1), call.result_type().element_type())
     else {
-        return Err(ExprError::new("22004", "dimension array or low bound array cannot be null"));
+        return Err(SqlError::new("22004", "dimension array or low bound array cannot be null"));
     };
     let lowers = args.get(2).and_then(Datum::as_array);
     let dims: Vec<ArrayDim> = lengths
@@ -97,7 +98,7 @@ fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         .collect();
     let count = dims.iter().try_fold(1i64, |count, dim| count.checked_mul(i64::from(dim.length)));
     let count = count.filter(|count| (0..1 << 27).contains(count)).ok_or_else(|| {
-        ExprError::new("54000", "array size exceeds the maximum allowed (134217727)")
+        SqlError::new("54000", "array size exceeds the maximum allowed (134217727)")
     })?;
     let element = element.unwrap_or(SqlType::Text);
     if count == 0 || dims.is_empty() {
@@ -111,7 +112,7 @@ fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 fn one_dimension(array: &ArrayValue, action: &str) -> Result<()> {
     if array.dims.len() > 1 {
-        return Err(ExprError::unsupported_text(format!(
+        return Err(SqlError::unsupported_text(format!(
             "{action} multidimensional arrays is not supported"
         )));
     }
@@ -132,7 +133,7 @@ fn register_search(r: &mut Registry) {
                 if value.is_empty() || args[1].is_null() && !value.items.contains(&Datum::Null) {
                     return Ok(Datum::Null);
                 }
-                return Err(ExprError::new("22004", "initial position must not be null"));
+                return Err(SqlError::new("22004", "initial position must not be null"));
             }
             let from = int4_or(args, 2, lower)?;
             let skip = (i64::from(from) - i64::from(lower)).max(0) as usize;

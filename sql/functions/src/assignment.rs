@@ -8,7 +8,8 @@ use datum::blanks::TrimBlanks;
 use datum::{ArrayDim, ArrayValue, Datum, Jsonb};
 use expr::limits::{DIMENSIONS_MAX, check_bytes, check_items};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -115,8 +116,8 @@ fn check_place(args: &[Datum], call: &Invocation<'_>) -> Result<()> {
 }
 
 /// For arguments that the planner never passes.
-fn misused(call: &Invocation<'_>) -> ExprError {
-    ExprError::invalid_parameter(format!("invalid arguments to {}", call.bound.def.name))
+fn misused(call: &Invocation<'_>) -> SqlError {
+    SqlError::invalid_parameter(format!("invalid arguments to {}", call.bound.def.name))
 }
 
 fn array_or_empty(args: &[Datum], call: &Invocation<'_>) -> Result<ArrayValue> {
@@ -128,7 +129,7 @@ fn array_or_empty(args: &[Datum], call: &Invocation<'_>) -> Result<ArrayValue> {
 }
 
 fn subscript(value: &Datum) -> Result<i64> {
-    let null = || ExprError::new("22004", "array subscript in assignment must not be null");
+    let null = || SqlError::new("22004", "array subscript in assignment must not be null");
     value.as_i64().ok_or_else(null)
 }
 
@@ -143,7 +144,7 @@ fn dimension(bounds: &Bounds) -> Result<ArrayDim> {
         (Ok(lower), Ok(after)) => Ok(ArrayDim { length: after - lower, lower }),
         _ => {
             let message = format!("array lower bound is too large: {}", bounds.start());
-            Err(ExprError::new("54000", message))
+            Err(SqlError::new("54000", message))
         }
     }
 }
@@ -155,22 +156,22 @@ fn length(bounds: &Bounds) -> usize {
 fn item_count(dimensions: &[Bounds]) -> Result<usize> {
     let count = dimensions.iter().map(length).try_fold(1, usize::checked_mul);
     count.filter(|count| *count <= ITEMS_MAX).ok_or_else(|| {
-        ExprError::new("54000", format!("array size exceeds the maximum allowed ({ITEMS_MAX})"))
+        SqlError::new("54000", format!("array size exceeds the maximum allowed ({ITEMS_MAX})"))
     })
 }
 
-fn subscript_error(message: &str) -> ExprError {
-    ExprError::new("2202E", message)
+fn subscript_error(message: &str) -> SqlError {
+    SqlError::new("2202E", message)
 }
 
 fn jsonb(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     check_place(args, call)?;
     check_items(args)?;
     let path: Option<Vec<Arc<str>>> = path_of(args, 1)?.into_iter().collect();
-    let null = || ExprError::new("22004", "jsonb subscript in assignment must not be null");
+    let null = || SqlError::new("22004", "jsonb subscript in assignment must not be null");
     let path = path.ok_or_else(null)?;
     if path.len() > datum::json::DEPTH_MAX as usize {
-        return Err(ExprError::new("54001", "stack depth limit exceeded"));
+        return Err(SqlError::new("54001", "stack depth limit exceeded"));
     }
     let old = match &args[0] {
         Datum::Jsonb(old) => Jsonb::clone(old),
@@ -213,10 +214,10 @@ impl JsonbPath<'_> {
             (Some(Jsonb::Array(_)), None) => {
                 let message =
                     format!("path element at position {position} is not an integer: \"{key}\"");
-                return Err(ExprError::new("22P02", message));
+                return Err(SqlError::new("22P02", message));
             }
             (Some(_), _) => {
-                return Err(ExprError::invalid_parameter("cannot replace existing key")
+                return Err(SqlError::invalid_parameter("cannot replace existing key")
                     .with_detail(
                         "The path assumes key is a composite object, but it is a scalar value.",
                     ));
@@ -224,7 +225,7 @@ impl JsonbPath<'_> {
         };
         let from_end = || items.len().checked_sub(index.unsigned_abs() as usize);
         let at = usize::try_from(index).ok().or_else(from_end).ok_or_else(|| {
-            ExprError::invalid_parameter(format!(
+            SqlError::invalid_parameter(format!(
                 "path element at position {position} is out of range: {index}"
             ))
         })?;

@@ -2,7 +2,8 @@
 
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Volatility};
+use expr::{EvalResult, Invocation, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -20,7 +21,7 @@ fn values<'a>(call: &'a Invocation<'_>) -> impl DoubleEndedIterator<Item = Datum
 }
 
 fn end(value: Option<Datum>, call: &Invocation<'_>) -> EvalResult {
-    let empty = || ExprError::new("55000", format!("enum {} contains no values", call.arg_type(0)));
+    let empty = || SqlError::new("55000", format!("enum {} contains no values", call.arg_type(0)));
     value.ok_or_else(empty)
 }
 

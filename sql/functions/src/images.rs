@@ -3,7 +3,8 @@
 use crate::args::mismatch;
 use datum::{Datum, binary, codec};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation};
+use expr::{EvalResult, Invocation};
+use sql_error::SqlError;
 use std::cmp::Ordering;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -28,7 +29,7 @@ fn compare_records(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     for (a, b) in left.fields.iter().zip(&right.fields) {
         order = a.is_null().cmp(&b.is_null());
         if order.is_eq() && std::mem::discriminant(a) != std::mem::discriminant(b) {
-            return Err(ExprError::new("42804", "cannot compare dissimilar column types"));
+            return Err(SqlError::new("42804", "cannot compare dissimilar column types"));
         }
         order = order.then_with(|| a.cmp(b)).then_with(|| image(a).cmp(&image(b)));
         if order.is_ne() {
@@ -36,7 +37,7 @@ fn compare_records(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         }
     }
     if order.is_eq() && left.fields.len() != right.fields.len() {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "42804",
             "cannot compare record types with different numbers of columns",
         ));

@@ -3,7 +3,8 @@
 use datum::{Datum, Jsonb, SqlType, field_name};
 use expr::cast::{self, hstore};
 use expr::limits::{check_bytes, push_json_string};
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 
 /// `to_json(value)`, appended.
 pub(crate) fn write_json(
@@ -173,16 +174,16 @@ pub(crate) fn check_depth(json: &Jsonb) -> Result<()> {
     }
     match fits(json, datum::json::DEPTH_MAX) {
         true => Ok(()),
-        false => Err(ExprError::new("54001", "stack depth limit exceeded")),
+        false => Err(SqlError::new("54001", "stack depth limit exceeded")),
     }
 }
 
 /// A value as an object's key.
 pub(crate) fn key_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<String> {
     match value {
-        Datum::Null => Err(ExprError::invalid_parameter("null value not allowed for object key")),
+        Datum::Null => Err(SqlError::invalid_parameter("null value not allowed for object key")),
         Datum::Array(_) | Datum::Record(_) | Datum::Json(_) | Datum::Jsonb(_) => Err(
-            ExprError::invalid_parameter("key value must be scalar, not array, composite, or json"),
+            SqlError::invalid_parameter("key value must be scalar, not array, composite, or json"),
         ),
         Datum::Bool(v) => Ok(if *v { "true" } else { "false" }.to_owned()),
         value => json_text_of(value, ty, ctx),

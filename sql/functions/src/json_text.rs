@@ -1,8 +1,9 @@
 //! Valid JSON in the user's spelling, cut without parsing it into a tree: `json` keeps blanks, order and duplicates.
 
 use datum::blanks::TrimBlanks;
+use expr::Result;
 use expr::limits::too_large;
-use expr::{ExprError, Result};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// Most elements or members of one value, as for jsonb in PostgreSQL.
@@ -140,7 +141,7 @@ pub(crate) fn pieces(json: &str) -> impl Iterator<Item = (Piece, &str)> {
 
 fn unquote_string(json: &str) -> Result<String> {
     serde_json::from_str(json)
-        .map_err(|_| ExprError::new("22P05", "unsupported Unicode escape sequence"))
+        .map_err(|_| SqlError::new("22P05", "unsupported Unicode escape sequence"))
 }
 
 fn skip_blanks(json: &str, mut at: usize) -> usize {

@@ -1,7 +1,8 @@
 //! LIKE: `%` any run, `_` one character, backslash makes the next character itself. Another ESCAPE is rewritten
 //! to backslashes first (`like_escape`), as PostgreSQL does.
 
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 use std::borrow::Cow;
 
 pub(crate) fn matches(subject: &str, pattern: &str, ctx: &EvalContext<'_>) -> Result<bool> {
@@ -90,8 +91,8 @@ fn width(subject: &[u8], at: usize, characters: bool) -> usize {
     }
 }
 
-fn trailing_escape() -> ExprError {
-    ExprError::new("22025", "LIKE pattern must not end with escape character")
+fn trailing_escape() -> SqlError {
+    SqlError::new("22025", "LIKE pattern must not end with escape character")
 }
 
 /// `pattern LIKE .. ESCAPE escape` as a pattern whose escape is the backslash.
@@ -99,7 +100,7 @@ pub(crate) fn with_escape(pattern: &str, escape: &str) -> Result<String> {
     let mut chars = escape.chars();
     let (escape, more) = (chars.next(), chars.next());
     if more.is_some() {
-        return Err(ExprError::new("22025", "invalid escape string")
+        return Err(SqlError::new("22025", "invalid escape string")
             .with_hint("Escape string must be empty or one character."));
     }
     let mut out = String::with_capacity(pattern.len());
@@ -127,7 +128,7 @@ pub(crate) fn similar_to_regex(pattern: &str, escape: Option<&str>) -> Result<St
             let mut chars = text.chars();
             let escape = chars.next();
             if chars.next().is_some() {
-                return Err(ExprError::new("22019", "invalid escape string")
+                return Err(SqlError::new("22019", "invalid escape string")
                     .with_hint("Escape string must be empty or one character."));
             }
             escape

@@ -3,7 +3,8 @@
 use crate::args::{inet, int4, int8, macaddr, macaddr8};
 use datum::{Datum, Inet, SqlType};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     register_containment(r);
@@ -28,7 +29,7 @@ fn register_containment(r: &mut Registry) {
         let (a, b) = (inet(args, 0)?, inet(args, 1)?);
         let merged = a.common_prefix(b).and_then(|prefix| Inet::new(a.address(), prefix));
         merged.map(|merged| merged.network().into()).ok_or_else(|| {
-            ExprError::invalid_parameter("cannot merge addresses from different families")
+            SqlError::invalid_parameter("cannot merge addresses from different families")
         })
     });
 }
@@ -51,7 +52,7 @@ fn of_one_family(args: &[Datum], operation: &str) -> Result<(Inet, Inet)> {
     let (a, b) = (inet(args, 0)?, inet(args, 1)?);
     if a.width() != b.width() {
         let message = format!("cannot {operation} inet values of different sizes");
-        return Err(ExprError::invalid_parameter(message));
+        return Err(SqlError::invalid_parameter(message));
     }
     Ok((a, b))
 }
@@ -69,8 +70,8 @@ fn add(address: Inet, offset: i128) -> EvalResult {
     if sum.number() == number { Ok(sum.into()) } else { Err(out_of_range()) }
 }
 
-fn out_of_range() -> ExprError {
-    ExprError::out_of_range("result is")
+fn out_of_range() -> SqlError {
+    SqlError::out_of_range("result is")
 }
 
 fn register_parts(r: &mut Registry) {
@@ -105,7 +106,7 @@ fn set_masklen(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         _ => u8::try_from(length).ok().and_then(|prefix| Inet::new(address, prefix)),
     };
     let changed = changed
-        .ok_or_else(|| ExprError::invalid_parameter(format!("invalid mask length: {length}")))?;
+        .ok_or_else(|| SqlError::invalid_parameter(format!("invalid mask length: {length}")))?;
     Ok(if *call.result_type() == SqlType::Cidr { changed.network() } else { changed }.into())
 }
 

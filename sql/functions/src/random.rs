@@ -9,8 +9,9 @@ use datum::{ArrayValue, Datum, Numeric};
 use expr::cast::integer;
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
 use num_bigint::{BigInt, Sign};
+use sql_error::SqlError;
 use std::f64::consts::TAU;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -23,7 +24,7 @@ pub(crate) fn register(r: &mut Registry) {
     });
     r.set("normal_rand(int4, float8, float8) float8", |args, call| {
         let count = usize::try_from(int4(args, 0)?)
-            .map_err(|_| ExprError::invalid_parameter("number of rows cannot be negative"))?;
+            .map_err(|_| SqlError::invalid_parameter("number of rows cannot be negative"))?;
         check_rows(count)?;
         let (mean, deviation) = (float8(args, 1)?, float8(args, 2)?);
         let row = |_| call.ctx.charge(STEP).map(|()| vec![normal(mean, deviation, call.ctx)]);
@@ -39,7 +40,7 @@ pub(crate) fn register(r: &mut Registry) {
                 sampled.dims.iter_mut().take(1).for_each(|first| first.lower = 1);
                 sample(&sampled, count, call.ctx)
             }
-            _ => Err(ExprError::invalid_parameter(format!(
+            _ => Err(SqlError::invalid_parameter(format!(
                 "sample size must be between 0 and {length}"
             ))),
         }
@@ -117,11 +118,11 @@ fn finite<'a>(args: &'a [Datum], index: usize, side: &str) -> Result<&'a Numeric
         return Ok(bound);
     }
     let what = if bound.is_nan() { "NaN" } else { "infinity" };
-    Err(ExprError::invalid_parameter(format!("{side} bound cannot be {what}")))
+    Err(SqlError::invalid_parameter(format!("{side} bound cannot be {what}")))
 }
 
-fn reversed_bounds() -> ExprError {
-    ExprError::invalid_parameter("lower bound must be less than or equal to upper bound")
+fn reversed_bounds() -> SqlError {
+    SqlError::invalid_parameter("lower bound must be less than or equal to upper bound")
 }
 
 /// The first `count` steps of the Fisher-Yates shuffle.

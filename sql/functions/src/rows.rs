@@ -1,8 +1,9 @@
 //! The result of a set-returning function, and the limit on its size.
 
 use datum::Datum;
-use expr::{ExprError, Result};
+use expr::Result;
 use metering::Metered;
+use sql_error::SqlError;
 
 pub(crate) type Rows = Result<Vec<Vec<Datum>>>;
 
@@ -25,6 +26,6 @@ pub(crate) fn check_rows(count: usize) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn too_many() -> ExprError {
-    ExprError::new("54000", format!("a set of more than {ROWS_MAX} rows"))
+pub(crate) fn too_many() -> SqlError {
+    SqlError::new("54000", format!("a set of more than {ROWS_MAX} rows"))
 }

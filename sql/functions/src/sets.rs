@@ -8,7 +8,8 @@ use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::series::zero_step;
 use expr::work::STEP;
-use expr::{ExprError, Integers, Invocation, Result, Volatility};
+use expr::{Integers, Invocation, Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     for signature in [
@@ -134,7 +135,7 @@ fn numerics(args: &[Datum], call: &Invocation<'_>) -> Rows {
             let noun = if what == "step" { "step size" } else { what };
             let which = if value.is_nan() { "NaN" } else { "infinity" };
             let value = if what == "step" { noun.to_owned() } else { format!("{noun} value") };
-            return Err(ExprError::invalid_parameter(format!("{value} cannot be {which}")));
+            return Err(SqlError::invalid_parameter(format!("{value} cannot be {which}")));
         }
     }
     if step.is_zero() {

@@ -7,7 +7,8 @@ use datum::datetime::{
 use datum::{Datum, Interval, Numeric, SqlType, TimeZone};
 use expr::cast::{is_infinite, local_to_utc, utc_to_local};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     register_fields(r);
@@ -167,12 +168,12 @@ fn zone_of(args: &[Datum]) -> Result<TimeZone> {
         Datum::Text(name) => Ok(TimeZone::parse_abbreviation_first(name)?),
         Datum::Interval(i) => {
             if i.months != 0 || i.days != 0 {
-                return Err(ExprError::invalid_parameter(
+                return Err(SqlError::invalid_parameter(
                     "interval time zone must not include months or days",
                 ));
             }
             TimeZone::from_hours(i.micros as f64 / MICROS_PER_HOUR as f64)
-                .ok_or_else(|| ExprError::invalid_parameter("interval time zone out of range"))
+                .ok_or_else(|| SqlError::invalid_parameter("interval time zone out of range"))
         }
         _ => mismatch(args),
     }
@@ -182,7 +183,7 @@ fn zone_of(args: &[Datum]) -> Result<TimeZone> {
 fn zone_of_literal(name: &str) -> Result<TimeZone> {
     if name.starts_with(|c: char| c.is_ascii_digit()) {
         let message = format!("invalid input syntax for type numeric time zone: \"{name}\"");
-        return Err(ExprError::invalid_parameter(message)
+        return Err(SqlError::invalid_parameter(message)
             .with_hint("Numeric time zones must have \"-\" or \"+\" as first character."));
     }
     if name.starts_with(['+', '-'])
@@ -215,14 +216,14 @@ fn register_makers(r: &mut Registry) {
     r.strict("to_timestamp(float8) timestamptz", |args, _| {
         let seconds = float8(args, 0)?;
         if seconds.is_nan() {
-            return Err(ExprError::new("22008", "timestamp cannot be NaN"));
+            return Err(SqlError::new("22008", "timestamp cannot be NaN"));
         }
         if seconds.is_infinite() {
             return Ok(Datum::Timestamptz(if seconds > 0.0 { i64::MAX } else { i64::MIN }));
         }
         let micros = (seconds * MICROS_PER_SECOND as f64).round_ties_even();
         let t = datetime::checked_timestamp(micros as i128).map_err(|_| {
-            ExprError::new("22008", format!("timestamp out of range: \"{seconds}\""))
+            SqlError::new("22008", format!("timestamp out of range: \"{seconds}\""))
         })?;
         Ok(Datum::Timestamptz(t))
     });
@@ -262,10 +263,7 @@ fn register_makers(r: &mut Registry) {
 /// Negative years are BC.
 fn make_date(year: i32, month: i32, day: i32) -> Result<i32> {
     let error = || {
-        ExprError::new(
-            "22008",
-            format!("date field value out of range: {year}-{month:02}-{day:02}"),
-        )
+        SqlError::new("22008", format!("date field value out of range: {year}-{month:02}-{day:02}"))
     };
     let astronomical = match year {
         0 => return Err(error()),
@@ -280,7 +278,7 @@ fn make_date(year: i32, month: i32, day: i32) -> Result<i32> {
     }
     let days = datetime::days_from_civil(astronomical, month_number, day_number);
     datetime::checked_date(days).map_err(|_| {
-        ExprError::new("22008", format!("date out of range: {year}-{month:02}-{day:02}"))
+        SqlError::new("22008", format!("date out of range: {year}-{month:02}-{day:02}"))
     })
 }
 
@@ -290,7 +288,7 @@ fn make_time(hour: i32, minute: i32, second: f64) -> Result<i64> {
         && (0.0..=60.0).contains(&second)
         && (hour < 24 || (minute == 0 && second == 0.0));
     if !valid {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "22008",
             format!("time field value out of range: {hour}:{minute:02}:{second:02}"),
         ));
@@ -309,7 +307,7 @@ fn make_timestamp(args: &[Datum]) -> Result<i64> {
 }
 
 fn make_interval(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
-    let error = || ExprError::new("22008", "interval out of range");
+    let error = || SqlError::new("22008", "interval out of range");
     let part = |index: usize| int4(args, index).map(i64::from);
     let months = part(0)? * 12 + part(1)?;
     let days = part(2)? * 7 + part(3)?;
@@ -433,7 +431,7 @@ fn precise(args: &[Datum], t: i64) -> Result<i64> {
 fn sleep(seconds: f64, call: &Invocation<'_>) -> EvalResult {
     if seconds > 0.0 {
         let duration = std::time::Duration::try_from_secs_f64(seconds)
-            .map_err(|_| ExprError::new("22003", "value out of range: overflow"))?;
+            .map_err(|_| SqlError::new("22003", "value out of range: overflow"))?;
         call.ctx.facts.sleep(duration)?;
     }
     Ok(Datum::void())

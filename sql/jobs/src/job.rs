@@ -3,7 +3,7 @@
 use crate::task::Task;
 use core_domain::{NodeId, Timeline};
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use system_tables::JobInfo;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -12,7 +12,8 @@ use core_domain::services::{Subject, Tracker};
 use core_domain::{DomainEvent, KvTransaction};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use sql_base::{About, SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -15,7 +15,7 @@ use catalog::builtin::roles::READ_ALL_STATS;
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, WaitPolicy};
 use sql_base::records::{lock_record, put_record, read_all, read_record, scan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use system_tables::JobInfo;
 

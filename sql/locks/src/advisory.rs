@@ -23,7 +23,7 @@ use core_domain::{
 use expr::session_facts::AdvisoryKey;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

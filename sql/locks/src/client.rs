@@ -2,8 +2,8 @@
 
 use core_domain::ConsistencyLevel;
 use futures::future::BoxFuture;
-use sql_base::SqlError;
 use sql_base::limits::Limits;
+use sql_error::SqlError;
 
 /// A weak lock that is free is granted without a call of this trait.
 pub trait Client: Sync {

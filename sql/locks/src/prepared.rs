@@ -15,7 +15,8 @@ use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
 use serde::{Deserialize, Serialize};
 use sql_base::limits::Limits;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 use syntax::locks::TableLockMode;
 

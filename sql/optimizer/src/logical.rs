@@ -17,10 +17,11 @@ use plan::{
     AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
     SortKey, TableFunctionCall, VirtualTableRef, WindowCall,
 };
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
-use syntax::{PlanError, Result};
+use syntax::Result;
 
 /// Grouping sets and partitions multiply the columns of a query.
 const COLUMNS_MAX: usize = 4_000_000;
@@ -238,7 +239,7 @@ impl Columns {
 
     pub fn check_size(&self) -> Result<()> {
         if self.len() > COLUMNS_MAX {
-            return Err(PlanError::new("54001", "the query's plan is too large"));
+            return Err(SqlError::new("54001", "the query's plan is too large"));
         }
         Ok(())
     }

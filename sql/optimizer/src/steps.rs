@@ -7,8 +7,9 @@ use crate::{import, partitions, prune, rewrite};
 use plan::Rel;
 use plan::optimize::Environment;
 use plan::physical::Node;
+use sql_error::SqlError;
 use std::sync::Arc;
-use syntax::{PlanError, Result};
+use syntax::Result;
 
 /// Joins are tried for the first subqueries of a query, up to so many, as long as its plan costs at least so much.
 const JOINED_SUBQUERIES_MAX: usize = 12;
@@ -16,7 +17,7 @@ const JOINED_COST_MIN: f64 = 2000.0;
 
 pub(crate) fn as_written(rel: &Rel, env: Environment<'_>) -> Result<Query> {
     normalize(rel, &[], env)?
-        .ok_or_else(|| PlanError::new("XX000", "the planner has lost the query"))
+        .ok_or_else(|| SqlError::new("XX000", "the planner has lost the query"))
 }
 
 /// As `import::import`.

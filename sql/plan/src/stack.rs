@@ -4,10 +4,11 @@
 //! that can be combined, such as subqueries within views within calls, pass through [`with_stack`] at each level. So
 //! wherever one of the former starts, it finds [`FREE_BYTES_MIN`].
 
+use sql_error::SqlError;
 use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use syntax::{PlanError, Result};
+use syntax::Result;
 
 /// Enough for the deepest recursion that does not check the stack, in an unoptimized build.
 const FREE_BYTES_MIN: usize = 16 << 20;
@@ -41,8 +42,8 @@ pub fn check_stack() -> Result<()> {
     if SEGMENTS.get() * (SEGMENT_BYTES - FREE_BYTES_MIN) <= USED_BYTES_MAX {
         return Ok(());
     }
-    Err(PlanError::new("54001", "stack depth limit exceeded")
-        .hint("Use fewer nested calls, or simpler statements in the functions that recurse."))
+    Err(SqlError::new("54001", "stack depth limit exceeded")
+        .with_hint("Use fewer nested calls, or simpler statements in the functions that recurse."))
 }
 
 /// An operator or a future that contains others of its kind, to any depth. It is polled and dropped [`with_stack`].

@@ -2,7 +2,7 @@
 
 use crate::conditions::Condition;
 use datum::ColumnType;
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 
 /// An index into the function's variables.

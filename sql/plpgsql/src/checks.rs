@@ -3,7 +3,7 @@
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use executor::nested::Nested;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// How `plpgsql.extra_errors` and `plpgsql.extra_warnings` treat a doubtful construct.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! `conditions.txt` pairs each SQLSTATE with its name, as in appendix A of PostgreSQL's manual.
 
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// One alternative after WHEN in an EXCEPTION section.
 pub(super) enum Condition {

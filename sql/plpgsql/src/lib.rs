@@ -39,7 +39,8 @@ use executor::execution::TriggerCall;
 use executor::nested::Nested;
 use run::Frame;
 use signature::{Kind, Signature};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub fn compile(

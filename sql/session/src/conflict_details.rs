@@ -5,7 +5,7 @@ use catalog::table::ROWS_INDEX;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, TableId, TxnId};
 use datum::{Datum, TypeContext};
-use sql_base::{About, Loss, LostRace, SqlError};
+use sql_error::{About, Loss, LostRace, SqlError};
 use std::sync::Arc;
 
 /// Stands for whoever could not be found out.
@@ -48,7 +48,8 @@ pub(crate) fn describe(
     };
     let row = row_text(table, &lost.key, types).unwrap_or_else(|| "A row".to_owned());
     error.detail = Some(format!("{row} of table \"{}\" {what}.", table.name));
-    error.shown_columns = Some((table.oid, table.columns.iter().map(|column| column.id).collect()));
+    error.shown_columns =
+        Some((table.oid, table.columns.iter().map(|column| column.id.0).collect()));
     error.schema = catalog.schema_name(table.schema).map(str::to_owned);
     error.table = Some(table.name.clone());
 }

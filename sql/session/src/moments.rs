@@ -5,7 +5,7 @@ use core_domain::time::cluster_micros;
 use core_domain::{Moment, Timeline, Timestamp};
 use datum::datetime::{parse_interval, parse_timestamptz};
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// A point in the past, as a statement names it. Times are in microseconds.
 #[derive(Clone, Copy)]

@@ -4,7 +4,7 @@ use crate::registry::{Domain, Spec, Unit};
 use core_domain::IsolationLevel;
 use datum::blanks::TrimBlanks;
 use datum::{DateOrder, DateStyle, DateStyleFormat, TimeZone};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Checks `value` and answers the form that is kept.

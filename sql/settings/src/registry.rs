@@ -9,7 +9,7 @@ mod spec;
 
 pub use spec::{Domain, Scope, Spec, Unit};
 use spec::{NO_EFFECT, fixed, ignored, node, reported, unused, user};
-use sql_base::SqlError;
+use sql_error::SqlError;
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";

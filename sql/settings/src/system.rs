@@ -11,7 +11,7 @@ use crate::registry::{SPECS, Scope, at, not_changeable, position, unrecognized};
 use core_domain::Key;
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use core_domain::history::hold_key;
 use jobs::Run;
 use parking_lot::Mutex;
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -19,7 +19,8 @@ use core_domain::{
 use encryption::KeyId;
 use jobs::{BackupTask, JobKind, PATIENCE, Run, Task, persistently, store};
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -23,13 +23,14 @@ mod statements;
 mod unreadable;
 
 use async_trait::async_trait;
+use backup::VERIFY_HINT;
 use chains::Chains;
 use core_domain::KvTransaction;
 use jobs::{Job, JobSchedule};
 use parking_lot::Mutex;
 use schedule::BackupStatus;
 use session::Server;
-use sql_base::{SqlError, SqlResult, VERIFY_HINT};
+use sql_error::{SqlError, SqlResult};
 use std::any::Any;
 use std::time::Duration;
 

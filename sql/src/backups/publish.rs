@@ -18,7 +18,8 @@ use schema_changes::restore::{self, Reservation, Restored, Source, constraints};
 use schema_changes::{CatalogUpdate, Validation};
 use session::server::{catalog_commit, cluster_settings};
 use session::{InternalRole, InternalSession, Server, Session};
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Publication<'a> {

@@ -23,7 +23,7 @@ use schema_changes::restore::{self, Reservation, Selection, Source};
 use schema_changes::{CatalogChange, CatalogUpdate};
 use session::Server;
 use sql_base::records::{self, write};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;

@@ -11,7 +11,8 @@ use core_domain::{Key, KvTransaction, NodeId, Timestamp};
 use jobs::{BackupTask, Job, TAKEOVER_TIMEOUT, Task, store};
 use serde::{Deserialize, Serialize};
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Below cluster version 8, the error of a schedule ends with this and the reason while its chain is broken.

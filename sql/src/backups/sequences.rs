@@ -12,7 +12,7 @@ use datum::{Datum, SqlType};
 use executor::execution::ExecContext;
 use executor::sequence::resets::{LockedSequence, Reset};
 use schema_changes::restore::{NumberedColumn, Restored};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 
 /// Numbers in the last of so many parts of a sequence's range are taken for placeholders.

@@ -9,7 +9,7 @@ use core_domain::{Key, Span, Timestamp, Value};
 use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
 use session::server::cluster_settings;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 const FILES_AT_ONCE: usize = 8;

@@ -14,7 +14,8 @@ use session::Server;
 use session::moments::{self, Named};
 use session::server::caller::{Caller, goes_on};
 use session::server::services::BackupService;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 
 #[async_trait]
 impl BackupService for Backups {

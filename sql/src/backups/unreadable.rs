@@ -16,7 +16,8 @@ use core_domain::{
 use jobs::{Run, Task, persistently, store};
 use session::Server;
 use session::server::catalog_cache;
-use sql_base::{About, SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

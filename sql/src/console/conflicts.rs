@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use session::Server;
 use session::server::peers::Question;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;

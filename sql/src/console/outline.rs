@@ -4,7 +4,7 @@ use super::table_name;
 use catalog::{Catalog, IndexDescriptor, TableDescriptor};
 use serde::Serialize;
 use session::Server;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 #[derive(Serialize)]
 pub struct TableOutline {

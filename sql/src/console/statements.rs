@@ -11,7 +11,7 @@ use session::monitor::statements::StatementKey;
 use session::monitor::{milliseconds, span_infos};
 use session::server::peers::Question;
 use session::{InternalRole, InternalSession, Server};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 use system_tables::{SpanInfo, StatementInfo};

@@ -7,7 +7,7 @@ use core_domain::Span;
 use serde::{Deserialize, Serialize};
 use session::Server;
 use session::server::peers::Question;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use system_tables::UsageInfo;

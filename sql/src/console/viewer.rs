@@ -4,7 +4,7 @@ use catalog::Rights;
 use login::{Method, Rule, Transport};
 use session::Server;
 use settings::Actor;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::net::IpAddr;
 use std::sync::Arc;
 

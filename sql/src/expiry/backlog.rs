@@ -7,7 +7,7 @@ use core_domain::services::{Blocker, Service, Subject, ToBlocker, Tracker, Waiti
 use core_domain::time::cluster_micros;
 use jobs::{Job, Status, Task, store};
 use session::Server;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

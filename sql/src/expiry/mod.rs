@@ -19,7 +19,8 @@ use core_domain::KvTransaction;
 use futures::future::BoxFuture;
 use jobs::{ExpiryTask, Job, JobKind, JobSchedule, Run};
 use session::Server;
-use sql_base::{SqlResult, records};
+use sql_base::records;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,7 +6,8 @@ use core_domain::kv::KvTransaction;
 use core_domain::{Key, Timestamp};
 use jobs::{ExpiryTask, Job, Task, store};
 use session::Server;
-use sql_base::{SqlResult, records};
+use sql_base::records;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -10,7 +10,8 @@ use datum::{ColumnType, Datum};
 use executor::table_code::{IndexCode, TableCode};
 use jobs::Run;
 use session::{Server, Session};
-use sql_base::{About, Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -11,7 +11,8 @@ use executor::stream::ColumnDesc;
 use futures::future::BoxFuture;
 use pgstream::{Command, Snapshot};
 use session::{Block, Session, failed_block, require_replication};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 
 pub enum Reply {
     /// The command's tag, and its row if it has one.

@@ -12,7 +12,8 @@ use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::{AuditKind, TableId, Timestamp};
 use session::{Server, SessionCore};
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What `max_replication_slots` shows.

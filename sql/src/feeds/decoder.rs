@@ -19,7 +19,7 @@ use datum::{Lsn, TypeContext};
 use executor::change_log::{LoggedRoute, Record};
 use pgstream::pgoutput::Message;
 use session::{Server, SessionCore};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 

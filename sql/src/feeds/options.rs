@@ -1,7 +1,7 @@
 //! The options of `pgoutput` (manual, 54.5.1).
 
 use schema_changes::publication::boolean_option;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 
 pub(crate) const PUBLICATIONS_MAX: usize = 1000;

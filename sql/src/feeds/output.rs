@@ -10,7 +10,8 @@ use executor::change_log::LoggedRoute;
 use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
 use session::reg_name_in;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
 

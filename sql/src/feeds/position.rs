@@ -13,7 +13,7 @@
 
 use core_domain::{KvStore, Timestamp};
 use datum::Lsn;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Positions stay below 2^63 until the year 2109.

@@ -11,7 +11,7 @@ use core_domain::change_log::{entries, writer_of};
 use core_domain::history::{Export, ExportedVersion, Versions};
 use core_domain::{KvStore, TableId, Timestamp, TxnId};
 use executor::change_log::Record;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 /// A larger entry is only counted at first, and read again when its turn comes.

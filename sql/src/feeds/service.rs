@@ -10,8 +10,9 @@ use core_domain::{KvStore, Timestamp};
 use datum::{Datum, Lsn};
 use session::server::services::{FeedService, SlotRead};
 use session::{Server, SessionCore};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 #[async_trait]

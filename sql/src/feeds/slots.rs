@@ -17,7 +17,8 @@ use datum::Lsn;
 use executor::change_log::log_of;
 use schema_changes::{CatalogChange, publication};
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 
 /// Another session may claim a slot whose holder has been silent for so long.

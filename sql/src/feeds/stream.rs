@@ -10,7 +10,7 @@ use core_domain::time::cluster_micros;
 use datum::Lsn;
 use pgstream::{Feedback, Frame};
 use session::Server;
-use sql_base::{About, SqlError, SqlResult};
+use sql_error::{About, SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

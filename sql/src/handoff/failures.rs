@@ -4,7 +4,7 @@
 //! anything that the owner of its table controls.
 
 use core_domain::token::Dot;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -27,7 +27,7 @@ use core_domain::{
 };
 use record::{CONFLICTS, ConflictRecord};
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 
 const FORMAT: u8 = 1;

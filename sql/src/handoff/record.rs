@@ -10,7 +10,8 @@ use core_domain::{Hint, HintChange, Key, KvReads, KvWrites, ReadAt, ScanOptions,
 use datum::{Datum, TypeContext};
 use executor::table_code::TableCode;
 use serde::{Deserialize, Serialize};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use system_tables::ConflictInfo;
 
 const TEXT_CHARS_MAX: usize = 10_000;

@@ -11,12 +11,12 @@
 use super::drain::{self, RowChange, lock, same, write_rows};
 use super::record::{ConflictId, ConflictRecord, Sides, row_text};
 use catalog::conflict::{Conflict, Verdict, merge_columns};
-use catalog::{Catalog, CatalogError, Oid, Privileges, Resolution, Securable};
+use catalog::{Catalog, Oid, Privileges, Resolution, Securable};
 use core_domain::{Key, ReadAt, StatementMode, Timestamp, TxnOptions, Value};
 use executor::write::Effects;
 use session::{Server, Session};
 use settings::Actor;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ fn authorize(row: &Key, actor: Actor, catalog: &Catalog) -> SqlResult<()> {
     let changes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
     match rights.reads_row(row, catalog) && rights.privileges(object, catalog).contains(changes) {
         true => Ok(()),
-        false => Err(CatalogError::permission_denied(object, catalog).into()),
+        false => Err(catalog::permission_denied(object, catalog).into()),
     }
 }
 

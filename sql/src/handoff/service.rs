@@ -8,7 +8,7 @@ use core_domain::{KvTransaction, ReadAt, Timestamp};
 use session::Server;
 use session::server::services::HandOffService;
 use settings::Actor;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use system_tables::ConflictInfo;
 

@@ -17,7 +17,8 @@ use executor::write::violation;
 use jobs::{Checkpoint, IndexTask, Progress, Run, Task, persistently};
 use session::Server;
 use sql_base::cpu::supervised;
-use sql_base::{SqlResult, records};
+use sql_base::records;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

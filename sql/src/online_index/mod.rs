@@ -31,7 +31,8 @@ use jobs::{Goal, IndexTask, JobKind, Run};
 use schema_changes::CatalogChange;
 use schema_changes::table::index_state;
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 

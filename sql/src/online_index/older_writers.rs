@@ -21,7 +21,7 @@ use locks::prepared;
 use session::server::open_transactions::OpenTransactions;
 use session::server::peers::Question;
 use session::{Server, SessionCore};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 

@@ -11,7 +11,8 @@ use core_domain::hash::HashSet;
 use core_domain::key::TABLE_KEY_HEADER;
 use jobs::{IndexTask, Run};
 use session::Server;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 #[derive(Default, PartialEq, Eq)]

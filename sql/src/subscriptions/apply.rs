@@ -13,7 +13,7 @@ use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
 use pgstream::pgoutput::{Message, Relation};
 use plan::CopyDirection;
 use session::Session;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use syntax::schema::TriggerEvent;

@@ -14,7 +14,7 @@ use jobs::Run;
 use parking_lot::Mutex;
 use pgstream::{Mode, literal};
 use session::{Server, Session};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;

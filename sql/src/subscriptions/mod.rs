@@ -33,7 +33,7 @@ use datum::Lsn;
 use futures::future::BoxFuture;
 use jobs::{JobKind, Run, SubscriptionTask};
 use session::Server;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

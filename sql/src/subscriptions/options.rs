@@ -5,7 +5,7 @@ use crate::feeds::slots::check_name;
 use catalog::feeds::Subscription;
 use datum::Lsn;
 use schema_changes::publication::boolean_option;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Those that have not been used yet.
 pub(crate) struct Options(pub Vec<(String, String)>);

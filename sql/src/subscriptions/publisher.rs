@@ -5,7 +5,7 @@ use catalog::{Catalog, Relation, Rights, TableDescriptor};
 use datum::Lsn;
 use pgstream::{Client, ConnInfo, Mode, TextRow, identifier, literal};
 use session::Server;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 

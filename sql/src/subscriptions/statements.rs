@@ -18,7 +18,7 @@ use pgstream::Mode;
 use plan::{DdlPlan, Tag};
 use session::server::caller::Caller;
 use session::server::services::{SubscriptionService, SubscriptionStatement};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::SubscriptionAction;
 use syntax::schema::{ListEdit, Secret};

@@ -10,7 +10,8 @@ use catalog::feeds::{SubscribedTable, Subscription};
 use core_domain::{Key, KvStore, KvTransaction, Span};
 use executor::execution::ExecContext;
 use plan::DdlPlan;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 
 const SUBSCRIPTIONS: &str = "feeds/subscriptions/";
 

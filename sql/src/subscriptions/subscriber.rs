@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use plan::{CopyDirection, CopyPlan, Plan};
 use session::{Server, Session};
 use settings::{Delegate, Effective};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 const SETTINGS: [(&str, &str); 3] =

@@ -13,7 +13,7 @@
 //! schema        clauses that descriptors store as they were written
 //! limits        how large a statement may be
 //! position      byte offsets as character positions
-//! error         why a statement cannot be parsed or planned
+//! error         interrupts and warnings
 //! ```
 //!
 //! Invariants: nothing here looks up a name, performs I/O or reads a clock. No text overflows the stack: nesting is bounded.
@@ -31,7 +31,7 @@ pub mod schema;
 mod variables;
 
 pub use ast::Statement;
-pub use error::{Interrupt, PlanError, Result, ignored_text};
+pub use error::{Interrupt, Result, ignored_text};
 pub use fingerprint::Fingerprint;
 pub use lexer::{Tok, Token, tokenize};
 pub use parse::options::{TableOptionRules, set_view_option};

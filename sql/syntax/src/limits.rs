@@ -1,7 +1,8 @@
 //! How large a statement may be. Each limit lies above what ORMs and dump files send, and bounds the memory, stack or
 //! time that planning takes. docs/reference/limits.md lists them. How far binding may expand a statement is `expr::Resolver::grow`.
 
-use crate::error::{PlanError, Result};
+use crate::error::Result;
+use sql_error::SqlError;
 
 /// Tokens in one query string. A literal is one token, however long.
 const TOKENS_MAX: usize = 5_000_000;
@@ -23,14 +24,15 @@ const PLAN_DEPTH_MAX: usize = 4000;
 
 fn check(count: usize, max: usize, sqlstate: &'static str, what: &str, unit: &str) -> Result<()> {
     match count > max {
-        true => Err(PlanError::new(sqlstate, format!("{what} can have at most {max} {unit}"))),
+        true => Err(SqlError::new(sqlstate, format!("{what} can have at most {max} {unit}"))),
         false => Ok(()),
     }
 }
 
 pub(crate) fn check_tokens(count: usize) -> Result<()> {
-    check(count, TOKENS_MAX, "54000", "a query string", "tokens")
-        .map_err(|error| error.hint("Send the statements one by one, or load the rows with COPY."))
+    check(count, TOKENS_MAX, "54000", "a query string", "tokens").map_err(|error| {
+        error.with_hint("Send the statements one by one, or load the rows with COPY.")
+    })
 }
 
 pub(crate) fn check_list(count: usize) -> Result<()> {
@@ -51,6 +53,7 @@ pub fn check_subqueries(count: usize) -> Result<()> {
 }
 
 pub fn check_plan_depth(depth: usize) -> Result<()> {
-    check(depth, PLAN_DEPTH_MAX, "54001", "a plan", "levels")
-        .map_err(|error| error.hint("Simplify the statement: its views or queries nest too deep."))
+    check(depth, PLAN_DEPTH_MAX, "54001", "a plan", "levels").map_err(|error| {
+        error.with_hint("Simplify the statement: its views or queries nest too deep.")
+    })
 }

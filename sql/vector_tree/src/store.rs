@@ -31,3 +31,10 @@ pub trait Store: Send + Sync {
 /// A record is missing or malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Damaged;
+
+impl From<Damaged> for sql_error::SqlError {
+    fn from(_: Damaged) -> Self {
+        Self::new("XX002", "a vector index is damaged")
+            .with_hint("Drop the index, and create it again.")
+    }
+}

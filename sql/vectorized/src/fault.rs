@@ -3,7 +3,7 @@
 use arrow::error::ArrowError;
 use datafusion_common::DataFusionError;
 use sql_base::spill::spill_failed;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Ours, on its way through DataFusion.
 pub fn into_datafusion(error: impl Into<SqlError>) -> DataFusionError {

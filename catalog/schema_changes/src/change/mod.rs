@@ -22,10 +22,11 @@ mod temporary;
 use catalog::conflict::RESOLUTION;
 use catalog::usage::CallFinder;
 use catalog::{
-    Catalog, CatalogError, ColumnDescriptor, ColumnId, IndexId, ObjectKey, Oid, Result, RowKey,
-    SystemSchema, TableDescriptor, persistence,
+    Catalog, ColumnDescriptor, ColumnId, IndexId, ObjectKey, Oid, Result, RowKey, SystemSchema,
+    TableDescriptor, persistence,
 };
 use core_domain::{Key, Span, TableId, Value};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -249,7 +250,7 @@ impl CatalogChange {
             return Ok(id);
         }
         let group = self.catalog.database(database).map(|d| d.group);
-        let group = group.ok_or_else(|| CatalogError::no_database(&database.to_string()))?;
+        let group = group.ok_or_else(|| SqlError::no_database(&database.to_string()))?;
         Ok(TableId::new(group, self.allocate_oid()))
     }
 
@@ -263,7 +264,7 @@ impl CatalogChange {
         if was_keyed && table.options.iter().any(|(name, _)| name == RESOLUTION) {
             // Provisional writes on their way have rows of the present form.
             let what = "rewriting a table with conflict_resolution (RESET it first)";
-            return Err(CatalogError::unsupported(what));
+            return Err(SqlError::unsupported(what));
         }
         let from = table.id;
         table.id = self.allocate_storage(table.database, table.oid)?;
@@ -281,7 +282,7 @@ impl CatalogChange {
     /// Refuses a name that is taken in the schema.
     pub(crate) fn expect_free_name(&self, schema: Oid, name: &str) -> Result<()> {
         match self.catalog.relation(schema, name) {
-            Some(_) => Err(CatalogError::duplicate_relation(name)),
+            Some(_) => Err(SqlError::duplicate_relation(name)),
             None => Ok(()),
         }
     }
@@ -290,16 +291,15 @@ impl CatalogChange {
     pub(crate) fn expect_schema(&self, schema: Oid, name: &str) -> Result<()> {
         if let Some(system) = SystemSchema::by_oid(schema) {
             let what = format!("permission denied to create \"{}.{name}\"", system.name());
-            return Err(CatalogError::new("42501", what)
-                .detail("System catalog modifications are currently disallowed."));
+            return Err(SqlError::new("42501", what)
+                .with_detail("System catalog modifications are currently disallowed."));
         }
         match self.catalog.schema(schema) {
             Some(_) => Ok(()),
-            None if schema == catalog::temporary::TEMPORARY_SCHEMA => Err(CatalogError::new(
-                "0A000",
-                "cannot move objects into or out of temporary schemas",
-            )),
-            None => Err(CatalogError::no_schema(&schema.to_string())),
+            None if schema == catalog::temporary::TEMPORARY_SCHEMA => {
+                Err(SqlError::new("0A000", "cannot move objects into or out of temporary schemas"))
+            }
+            None => Err(SqlError::no_schema(&schema.to_string())),
         }
     }
 }

@@ -9,9 +9,10 @@ use catalog::snapshot::link;
 use catalog::trigger::TriggerDescriptor;
 use catalog::types::TypeDescriptor;
 use catalog::{
-    CatalogError, CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor,
-    SchemaDescriptor, SequenceDescriptor, TableDescriptor, ViewDescriptor,
+    CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor, SchemaDescriptor,
+    SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl CatalogChange {
@@ -31,7 +32,7 @@ impl CatalogChange {
     }
 
     pub(crate) fn table(&self, oid: Oid) -> Result<Arc<TableDescriptor>> {
-        self.catalog.table(oid).cloned().ok_or_else(|| CatalogError::no_relation(&oid.to_string()))
+        self.catalog.table(oid).cloned().ok_or_else(|| SqlError::no_relation(&oid.to_string()))
     }
 
     /// A copy to edit and `put_table` back; its version is already counted up.
@@ -43,13 +44,13 @@ impl CatalogChange {
 
     pub(crate) fn edit_sequence(&self, oid: Oid) -> Result<SequenceDescriptor> {
         let sequence = self.catalog.sequence(oid);
-        let sequence = sequence.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
+        let sequence = sequence.ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
         Ok(SequenceDescriptor::clone(sequence))
     }
 
     pub(crate) fn edit_view(&self, oid: Oid) -> Result<ViewDescriptor> {
         let view = self.catalog.view(oid);
-        let view = view.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
+        let view = view.ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
         let mut view = ViewDescriptor::clone(view);
         view.version += 1;
         Ok(view)
@@ -57,7 +58,7 @@ impl CatalogChange {
 
     pub(crate) fn edit_table_of(&self, index: Oid) -> Result<TableDescriptor> {
         let found = self.catalog.index(index);
-        let (table, _) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
+        let (table, _) = found.ok_or_else(|| SqlError::no_relation(&index.to_string()))?;
         self.edit_table(table.oid)
     }
 
@@ -78,7 +79,7 @@ impl CatalogChange {
     }
 
     pub(crate) fn edit_type(&self, oid: Oid) -> Result<TypeDescriptor> {
-        let missing = || CatalogError::new("42704", format!("type with OID {oid} does not exist"));
+        let missing = || SqlError::new("42704", format!("type with OID {oid} does not exist"));
         Ok(TypeDescriptor::clone(self.catalog.defined_type(oid).ok_or_else(missing)?))
     }
 
@@ -99,8 +100,7 @@ impl CatalogChange {
 
     pub(crate) fn edit_collation(&self, oid: Oid) -> Result<CollationDescriptor> {
         let found = self.catalog.collations.get(&oid).map(|own| CollationDescriptor::clone(own));
-        found
-            .ok_or_else(|| CatalogError::unsupported("changing or dropping a predefined collation"))
+        found.ok_or_else(|| SqlError::unsupported("changing or dropping a predefined collation"))
     }
 
     pub(crate) fn put_collation(&mut self, collation: CollationDescriptor) {

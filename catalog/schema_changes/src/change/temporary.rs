@@ -6,8 +6,9 @@ use catalog::snapshot::session_layer;
 use catalog::temporary::{
     Layer, TEMPORARY_SCHEMA, TemporaryIds, is_temporary, is_temporary_storage,
 };
-use catalog::{CatalogError, Oid, Result, SchemaDescriptor, statistics};
+use catalog::{Oid, Result, SchemaDescriptor, statistics};
 use core_domain::TableId;
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use syntax::schema::{OnCommit, TEMPORARY_SCHEMA_NAME};
@@ -33,7 +34,7 @@ impl CatalogChange {
     /// 0A000 for the temporary schema, which holds relations and routines only.
     pub(crate) fn expect_permanent_schema(&self, schema: Oid, name: &str) -> Result<()> {
         if schema == TEMPORARY_SCHEMA {
-            return Err(CatalogError::unsupported(
+            return Err(SqlError::unsupported(
                 "an object other than a table, view, sequence or function in the temporary schema",
             ));
         }
@@ -64,7 +65,7 @@ impl CatalogChange {
             _ if action == OnCommit::PreserveRows => {}
             Some(layer) => _ = layer.on_commit.insert(table, action),
             None => {
-                return Err(CatalogError::new(
+                return Err(SqlError::new(
                     "42P16",
                     "ON COMMIT can only be used on temporary tables",
                 ));

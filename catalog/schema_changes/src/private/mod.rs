@@ -18,8 +18,9 @@ mod references;
 pub use locks::SchemaLocks;
 
 use crate::CatalogUpdate;
-use catalog::{Catalog, CatalogError, ObjectKey, Oid, Result, RoleDescriptor, persistence};
+use catalog::{Catalog, ObjectKey, Oid, Result, RoleDescriptor, persistence};
 use core_domain::{Key, Value, record};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// A committed catalog with one transaction's changes. Temporary objects are no part of it.
@@ -144,7 +145,9 @@ fn attributes(role: &RoleDescriptor) -> RoleDescriptor {
     RoleDescriptor { password: None, member_of: Vec::new(), ..role.clone() }
 }
 
-fn concurrent_change() -> CatalogError {
-    CatalogError::new("40001", "could not serialize access due to a concurrent schema change")
-        .detail("Another transaction has changed an object that this one changes or refers to.")
+fn concurrent_change() -> SqlError {
+    SqlError::new("40001", "could not serialize access due to a concurrent schema change")
+        .with_detail(
+            "Another transaction has changed an object that this one changes or refers to.",
+        )
 }

@@ -12,10 +12,10 @@ use crate::{CatalogChange, describe, extension, grant, routine, types};
 use catalog::builtin::{TEMPLATE0_DATABASE, TEMPLATE1_DATABASE, class};
 use catalog::types::TypeKind;
 use catalog::{
-    Catalog, CatalogError, ColumnId, CommentKey, ObjectKey, Oid, Relation, Result, Securable,
-    TableDescriptor,
+    Catalog, ColumnId, CommentKey, ObjectKey, Oid, Relation, Result, Securable, TableDescriptor,
 };
 use core_domain::{Key, Span};
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 
 /// More dependents than this are counted, not listed.
@@ -80,13 +80,13 @@ pub fn find_for_drop(
             change.notice(format!("schema \"{schema}\" does not exist, skipping"));
             return Ok(None);
         }
-        return Err(CatalogError::no_schema(schema));
+        return Err(SqlError::no_schema(schema));
     }
     match change.catalog.resolve(change.database, &change.search_path, schema, name) {
         Some(found) if kind.fits(&found) => Ok(Some(found.oid())),
         Some(Relation::Virtual(_)) => {
             let what = format!("permission denied: \"{name}\" is a system catalog");
-            Err(CatalogError::new("42501", what))
+            Err(SqlError::new("42501", what))
         }
         Some(found) => {
             let a = if word.starts_with('i') { "an" } else { "a" };
@@ -94,7 +94,7 @@ pub fn find_for_drop(
             let is = found.kind();
             let an = if is.starts_with('i') { "an" } else { "a" };
             let hint = format!("Use DROP {} to remove {an} {is}.", is.to_uppercase());
-            Err(CatalogError::new("42809", what).hint(hint))
+            Err(SqlError::new("42809", what).with_hint(hint))
         }
         None => {
             let full = match schema {
@@ -105,7 +105,7 @@ pub fn find_for_drop(
                 change.notice(format!("{word} \"{full}\" does not exist, skipping"));
                 return Ok(None);
             }
-            Err(CatalogError::new("42P01", format!("{word} \"{full}\" does not exist")))
+            Err(SqlError::new("42P01", format!("{word} \"{full}\" does not exist")))
         }
     }
 }
@@ -137,7 +137,7 @@ pub fn drop_relations(
                         "You can drop constraint {} on table {table} instead.",
                         constraint.name
                     );
-                    return Err(CatalogError::new("2BP01", what).hint(hint));
+                    return Err(SqlError::new("2BP01", what).with_hint(hint));
                 }
                 targets.push(Object::Index(*oid));
             }
@@ -150,12 +150,12 @@ pub fn drop_relations(
                         sequence.name
                     );
                     let hint = format!("You can drop column {column} of table {table} instead.");
-                    return Err(CatalogError::new("2BP01", what).hint(hint));
+                    return Err(SqlError::new("2BP01", what).with_hint(hint));
                 }
                 targets.push(Object::Relation(*oid));
             }
             Some(_) => targets.push(Object::Relation(*oid)),
-            None => return Err(CatalogError::no_relation(&oid.to_string())),
+            None => return Err(SqlError::no_relation(&oid.to_string())),
         }
     }
     drop_objects(change, &targets, behavior)
@@ -182,12 +182,12 @@ pub fn drop_extensions(
 /// DROP DATABASE and all that is in it. Whether others are connected is the caller's to check.
 pub fn drop_database(change: &mut CatalogChange, oid: Oid) -> Result<()> {
     let database = change.catalog.database(oid);
-    let database = database.ok_or_else(|| CatalogError::no_database(&oid.to_string()))?.clone();
+    let database = database.ok_or_else(|| SqlError::no_database(&oid.to_string()))?.clone();
     if database.is_template || oid == TEMPLATE0_DATABASE || oid == TEMPLATE1_DATABASE {
-        return Err(CatalogError::new("42809", "cannot drop a template database"));
+        return Err(SqlError::new("42809", "cannot drop a template database"));
     }
     if oid == change.database {
-        return Err(CatalogError::new("55006", "cannot drop the currently open database"));
+        return Err(SqlError::new("55006", "cannot drop the currently open database"));
     }
     let relations = (change.catalog.tables_of(oid).map(|t| t.oid))
         .chain(change.catalog.views_of(oid).map(|v| v.oid))
@@ -245,10 +245,7 @@ pub fn drop_types(change: &mut CatalogChange, oids: &[Oid], behavior: DropBehavi
             (None, Some(element)) => format!("type {element} requires it"),
             (None, None) => "it is required by the database system".to_owned(),
         };
-        return Err(CatalogError::new(
-            "2BP01",
-            format!("cannot drop type {name} because {reason}"),
-        ));
+        return Err(SqlError::new("2BP01", format!("cannot drop type {name} because {reason}")));
     }
     let mut named = oids.iter().filter_map(|oid| change.catalog.defined_type(*oid));
     let alone = named.find_map(|ty| match &ty.kind {
@@ -257,9 +254,8 @@ pub fn drop_types(change: &mut CatalogChange, oids: &[Oid], behavior: DropBehavi
     });
     if let Some((name, range)) = alone {
         let message = format!("cannot drop type {name} because type {range} requires it");
-        return Err(
-            CatalogError::new("2BP01", message).hint(format!("You can drop type {range} instead."))
-        );
+        return Err(SqlError::new("2BP01", message)
+            .with_hint(format!("You can drop type {range} instead.")));
     }
     let targets: Vec<_> = oids.iter().map(|oid| Object::Type(*oid)).collect();
     drop_objects(change, &targets, behavior)
@@ -333,7 +329,7 @@ pub(crate) fn drop_objects(
                 )
             });
             let hint = "Use DROP ... CASCADE to drop the dependent objects too.";
-            return Err(CatalogError::new("2BP01", what).detail(detail).hint(hint));
+            return Err(SqlError::new("2BP01", what).with_detail(detail).with_hint(hint));
         }
         let cascades = |(dependent, _): &(Object, Object)| {
             format!("drop cascades to {}", describe::describe(change, *dependent))

@@ -3,7 +3,8 @@
 use super::copy::Copier;
 use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
 use catalog::sql_text::mentions_collation;
-use catalog::{CatalogError, Oid, Result, TableDescriptor};
+use catalog::{Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 
 impl Copier<'_> {
     /// For a whole database, whose schemas have their new OIDs.
@@ -22,7 +23,7 @@ impl Copier<'_> {
         let has_text = table.columns.iter().any(|column| column.ty.ty.is_collatable());
         if has_text && here != self.source.locale(table.database, DEFAULT_COLLATION) {
             let what = "restoring a table into a database with another locale";
-            return Err(CatalogError::unsupported(what).hint("Use RESTORE DATABASE with AS."));
+            return Err(SqlError::unsupported(what).with_hint("Use RESTORE DATABASE with AS."));
         }
         let keys =
             table.indexes.iter().flat_map(|index| &index.collations).map(|key| key.collation);
@@ -69,7 +70,7 @@ impl Copier<'_> {
                         old.name
                     );
                     return Err(
-                        CatalogError::new("42710", message).hint("Use RESTORE DATABASE with AS.")
+                        SqlError::new("42710", message).with_hint("Use RESTORE DATABASE with AS.")
                     );
                 }
             }

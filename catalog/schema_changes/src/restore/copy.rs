@@ -13,10 +13,10 @@ use catalog::publication::Publishing;
 use catalog::snapshot::acls::is_initial_schema;
 use catalog::sql_text::{rename_table, requalified};
 use catalog::{
-    Catalog, CatalogError, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Result,
-    RoleDescriptor, SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor,
-    ViewDescriptor, statistics,
+    Catalog, CommentKey, ConstraintKind, DatabaseDescriptor, Oid, Result, RoleDescriptor,
+    SchemaDescriptor, Securable, SequenceDescriptor, TableDescriptor, ViewDescriptor, statistics,
 };
+use sql_error::SqlError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
@@ -78,7 +78,7 @@ impl<'a> Copier<'a> {
     ) -> Result<Restored> {
         let (source, old) = (self.source, database.oid);
         namespace::expect_free_database(self.change, &database.name)
-            .map_err(|error| error.hint("Add AS and another name."))?;
+            .map_err(|error| error.with_hint("Add AS and another name."))?;
         // This may allocate an OID too.
         let owner = self.owner(database.owner);
         let oid = self.allocate(old);
@@ -165,7 +165,7 @@ impl<'a> Copier<'a> {
                     .change
                     .catalog
                     .schema_oid(database, name)
-                    .ok_or_else(|| CatalogError::no_schema(name))?,
+                    .ok_or_else(|| SqlError::no_schema(name))?,
                 None => self.schema_like(table.schema)?,
             };
             table.database = database;
@@ -173,10 +173,10 @@ impl<'a> Copier<'a> {
             self.change.expect_schema(table.schema, &table.name)?;
             self.change
                 .expect_free_name(table.schema, &table.name)
-                .map_err(|error| error.hint("Add AS and another name."))?;
+                .map_err(|error| error.with_hint("Add AS and another name."))?;
             types::expect_free_type_name(self.change, table.schema, &table.name)?;
             if !self.taken.insert((table.schema, table.name.clone())) {
-                return Err(CatalogError::duplicate_relation(&table.name));
+                return Err(SqlError::duplicate_relation(&table.name));
             }
         }
         for table in &mut tables {
@@ -271,7 +271,7 @@ impl<'a> Copier<'a> {
     /// 42501 if another role's schema has the name. That role could drop and replace the restored objects.
     pub(super) fn schema_like(&mut self, old: Oid) -> Result<Oid> {
         let schema =
-            self.source.schema(old).ok_or_else(|| CatalogError::no_schema(&old.to_string()))?;
+            self.source.schema(old).ok_or_else(|| SqlError::no_schema(&old.to_string()))?;
         if let Some(existing) = self.change.catalog.schema_named(self.change.database, &schema.name)
         {
             // The database's owner has `public`, and can drop the whole database anyway.

@@ -17,7 +17,8 @@ use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::definitions::{Context, Definition};
 use catalog::snapshot::references;
 use catalog::usage::{self, CallFinder};
-use catalog::{Catalog, CatalogError, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
+use catalog::{Catalog, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 /// A warning names so many objects.
@@ -39,8 +40,8 @@ pub(super) fn closure(
     found.into_iter().collect()
 }
 
-pub(super) fn exists_without_it() -> CatalogError {
-    CatalogError::new("0A000", "RESTORE cannot add it to an object that exists")
+pub(super) fn exists_without_it() -> SqlError {
+    SqlError::new("0A000", "RESTORE cannot add it to an object that exists")
 }
 
 impl Copier<'_> {
@@ -69,8 +70,7 @@ impl Copier<'_> {
         let failures = loop {
             let attempt =
                 |object: &Object| Some((*object, self.attempt(*object, materialized).err()?));
-            let failures: Vec<(Object, CatalogError)> =
-                pending.iter().filter_map(attempt).collect();
+            let failures: Vec<(Object, SqlError)> = pending.iter().filter_map(attempt).collect();
             if failures.is_empty() || failures.len() == pending.len() {
                 break failures;
             }
@@ -83,7 +83,7 @@ impl Copier<'_> {
             let guards_copy =
                 matches!(object, Object::Policy(table, _) if self.copies.contains_key(&table));
             if guards_copy || source.named.contains(&object) {
-                return Err(error.detail(format!("The restore needs {name}.")));
+                return Err(error.with_detail(format!("The restore needs {name}.")));
             }
             self.change.notice(format!("{name} is left out: {}", error.message));
         }
@@ -143,7 +143,7 @@ impl Copier<'_> {
     fn dependent(&mut self, object: Object, materialized: &[TableDescriptor]) -> Result<()> {
         let source = self.source;
         let table =
-            |oid: Oid| source.table(oid).ok_or_else(|| CatalogError::no_table(&oid.to_string()));
+            |oid: Oid| source.table(oid).ok_or_else(|| SqlError::no_table(&oid.to_string()));
         match object {
             Object::Schema(oid) => self.schema_like(oid).map(drop),
             Object::Type(oid) => {
@@ -300,7 +300,7 @@ impl Copier<'_> {
             return Ok(());
         };
         let found = present.column_named(&name);
-        let (_, found) = found.ok_or_else(|| CatalogError::no_column(&name, &present.name))?;
+        let (_, found) = found.ok_or_else(|| SqlError::no_column(&name, &present.name))?;
         let Some(sql) = column.default.as_ref().filter(|_| found.default.is_none()) else {
             return Ok(());
         };
@@ -343,7 +343,7 @@ impl Copier<'_> {
                 Ok(is.oid())
             }
             Some((_, is)) => Err(self.another_owner(is.name(), is.owner())),
-            None => Err(CatalogError::new("42P01", "its table does not exist")),
+            None => Err(SqlError::new("42P01", "its table does not exist")),
         }
     }
 
@@ -369,18 +369,20 @@ impl Copier<'_> {
         if self.is_trusted(objects, owners) || self.is_superuser(owners[1]) {
             return Ok(());
         }
-        Err(self.another_owner(name, owners[1]).hint("Drop or rename it, or change its owner."))
+        Err(self
+            .another_owner(name, owners[1])
+            .with_hint("Drop or rename it, or change its owner."))
     }
 
     pub(super) fn is_superuser(&self, role: Oid) -> bool {
         self.change.catalog.role(role).is_some_and(|role| role.superuser)
     }
 
-    pub(super) fn another_owner(&self, name: &str, owner: Oid) -> CatalogError {
+    pub(super) fn another_owner(&self, name: &str, owner: Oid) -> SqlError {
         let owner = self.change.catalog.role_name(owner);
         let message =
             format!("\"{name}\" is now another object, which belongs to role \"{owner}\"");
-        CatalogError::new("42501", message)
+        SqlError::new("42501", message)
     }
 
     /// # Errors
@@ -394,7 +396,7 @@ impl Copier<'_> {
             .iter()
             .find(|(.., text)| bind(&change.catalog, change.database, *text).is_none())
         {
-            Some(_) => Err(CatalogError::new("42P17", "the objects that it uses have changed")),
+            Some(_) => Err(SqlError::new("42P17", "the objects that it uses have changed")),
             None => Ok(()),
         }
     }

@@ -32,12 +32,13 @@ use crate::{CatalogChange, namespace, role};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::usage::CallFinder;
 use catalog::{
-    Catalog, CatalogError, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result,
-    TableDescriptor, persistence, publishing,
+    Catalog, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result, TableDescriptor,
+    persistence, publishing,
 };
 use copy::Copier;
 use core_domain::{Key, Span, TableId};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -136,7 +137,7 @@ impl<'a> Source<'a> {
     ) -> Result<Self> {
         let database = |name: &str| {
             let missing = || {
-                CatalogError::new(
+                SqlError::new(
                     "3D000",
                     format!("database \"{name}\" does not exist in the backup at that time"),
                 )
@@ -167,7 +168,7 @@ impl<'a> Source<'a> {
                 let schema = catalog.schema_named(databases[0].oid, name).ok_or_else(|| {
                     let message =
                         format!("schema \"{name}\" does not exist in the backup at that time");
-                    CatalogError::new("3F000", message)
+                    SqlError::new("3F000", message)
                 })?;
                 named.push(Object::Schema(schema.oid));
             }
@@ -322,10 +323,10 @@ fn restore_cluster(
     tables: Vec<TableDescriptor>,
 ) -> Result<Restored> {
     if let Some(object) = first_user_object(&change.catalog) {
-        let error = CatalogError::new("55000", "RESTORE CLUSTER needs an empty cluster")
-            .detail(format!("This one has {object}."));
+        let error = SqlError::new("55000", "RESTORE CLUSTER needs an empty cluster")
+            .with_detail(format!("This one has {object}."));
         return Err(
-            error.hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
+            error.with_hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
         );
     }
     let before = std::mem::replace(&mut change.catalog, source.catalog.clone());
@@ -354,21 +355,20 @@ fn own_database(change: &CatalogChange) -> Result<&Arc<DatabaseDescriptor>> {
     change
         .catalog
         .database(change.database)
-        .ok_or_else(|| CatalogError::new("3D000", "the database to restore into was dropped"))
+        .ok_or_else(|| SqlError::new("3D000", "the database to restore into was dropped"))
 }
 
 /// The relation that RESTORE TABLE means by a name. Only with CASCADE may it be a view or a sequence.
 fn selected(found: Option<Relation<'_>>, name: &str, cascade: bool) -> Result<Oid> {
-    let no_table =
-        || CatalogError::new("42809", format!("\"{name}\" is not a table in the backup"));
+    let no_table = || SqlError::new("42809", format!("\"{name}\" is not a table in the backup"));
     match found {
         Some(Relation::Table(table)) if table.materialized.is_none() => Ok(table.oid),
         Some(Relation::Index(..) | Relation::Virtual(_)) => Err(no_table()),
         Some(other) if cascade => Ok(other.oid()),
-        Some(_) => Err(no_table().hint("Add CASCADE to restore a view or a sequence.")),
+        Some(_) => Err(no_table().with_hint("Add CASCADE to restore a view or a sequence.")),
         None => {
             let message = format!("table \"{name}\" does not exist in the backup at that time");
-            Err(CatalogError::new("42P01", message))
+            Err(SqlError::new("42P01", message))
         }
     }
 }

@@ -6,7 +6,8 @@ use catalog::definitions::{Definition, Place};
 use catalog::policy::PolicyDescriptor;
 use catalog::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
 use catalog::trigger::TriggerDescriptor;
-use catalog::{CatalogError, Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescriptor, usage};
+use catalog::{Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescriptor, usage};
+use sql_error::SqlError;
 use syntax::schema::Volatility;
 
 impl Copier<'_> {
@@ -113,16 +114,17 @@ impl Copier<'_> {
         let schema = self.source.schema_name(old.schema());
         let new =
             self.change.catalog.expect_relation(self.change.database, &[], schema, old.name());
-        let new = new.map_err(|error| error.detail("A restored policy or function reads it."))?;
+        let new =
+            new.map_err(|error| error.with_detail("A restored policy or function reads it."))?;
         self.check_owner([old.oid(), new.oid()], [old.owner(), new.owner()], new.name())?;
         let find = |(_, name)| {
             if self.restores_dependents && self.has_other_type(old.oid(), new.oid(), name) {
                 let message =
                     format!("column \"{name}\" of \"{}\" has another type now", new.name());
-                return Err(CatalogError::new("42804", message));
+                return Err(SqlError::new("42804", message));
             }
             let found = new.columns().into_iter().find(|(_, own)| *own == name);
-            found.map(|(id, _)| id).ok_or_else(|| CatalogError::no_column(name, new.name()))
+            found.map(|(id, _)| id).ok_or_else(|| SqlError::no_column(name, new.name()))
         };
         let columns = old.columns().into_iter().filter(|(id, _)| used.columns.contains(id));
         *used =
@@ -185,5 +187,5 @@ fn check_substitute(existing: &RoutineDescriptor, old: &RoutineDescriptor) -> Re
         return Ok(());
     }
     let message = format!("function \"{}\" exists, and differs from that in the backup", old.name);
-    Err(CatalogError::new("42723", message).hint("Use RESTORE DATABASE with AS."))
+    Err(SqlError::new("42723", message).with_hint("Use RESTORE DATABASE with AS."))
 }

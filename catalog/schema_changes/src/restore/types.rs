@@ -5,9 +5,10 @@ use super::counterparts::Kind;
 use catalog::extension::{Extension, ExtensionDescriptor};
 use catalog::sql_text::{mentions, qualified_calls};
 use catalog::types::{TypeDescriptor, TypeKind, unlinked};
-use catalog::{CatalogError, Oid, Result, TableDescriptor, index_method};
+use catalog::{Oid, Result, TableDescriptor, index_method};
 use datum::ColumnType;
 use datum::defined::ARRAY_OID_OFFSET;
+use sql_error::SqlError;
 
 impl Copier<'_> {
     /// For a whole database, whose schemas and relations have their new OIDs.
@@ -90,8 +91,8 @@ impl Copier<'_> {
                     "function {schema}.{name} may take the place of that of extension \"{}\"",
                     old.name
                 );
-                return Err(CatalogError::new("42725", message)
-                    .hint("Rename the function until the restore is over."));
+                return Err(SqlError::new("42725", message)
+                    .with_hint("Rename the function until the restore is over."));
             }
         }
         Ok(())
@@ -124,7 +125,7 @@ impl Copier<'_> {
                 let message =
                     format!("type \"{}\" exists, and differs from that in the backup", ty.name);
                 return Err(
-                    CatalogError::new("42710", message).hint("Use RESTORE DATABASE with AS.")
+                    SqlError::new("42710", message).with_hint("Use RESTORE DATABASE with AS.")
                 );
             }
         }
@@ -143,7 +144,7 @@ impl Copier<'_> {
             })
         };
         let Some(new) = counterparts.find(Kind::Relation, old).filter(fits) else {
-            return Err(CatalogError::unsupported(format_args!(
+            return Err(SqlError::unsupported(format_args!(
                 "restoring a use of the row type of \"{name}\", which is missing or has changed,"
             )));
         };

@@ -5,7 +5,8 @@ pub mod owned;
 
 use crate::{CatalogChange, MembershipRules, namespace};
 use catalog::builtin::{BOOTSTRAP_ROLE, class, roles};
-use catalog::{CatalogError, ObjectKey, Oid, Result, RoleDescriptor};
+use catalog::{ObjectKey, Oid, Result, RoleDescriptor};
+use sql_error::SqlError;
 
 /// CREATE ROLE; `role.oid` is ignored.
 pub fn create_role(change: &mut CatalogChange, mut role: RoleDescriptor) -> Result<Oid> {
@@ -22,7 +23,7 @@ pub fn alter_role(
     alter: impl FnOnce(&mut RoleDescriptor),
 ) -> Result<()> {
     let role = change.catalog.role(oid);
-    let role = role.ok_or_else(|| CatalogError::no_role(&oid.to_string()))?;
+    let role = role.ok_or_else(|| SqlError::no_role(&oid.to_string()))?;
     let mut role = RoleDescriptor::clone(role);
     alter(&mut role);
     change.put_role(role);
@@ -45,21 +46,21 @@ pub fn drop_roles(change: &mut CatalogChange, roles: &[Oid], rules: MembershipRu
 
 fn drop_role(change: &mut CatalogChange, oid: Oid, grants: Vec<String>) -> Result<()> {
     let role = change.catalog.role(oid);
-    let role = role.ok_or_else(|| CatalogError::no_role(&oid.to_string()))?;
+    let role = role.ok_or_else(|| SqlError::no_role(&oid.to_string()))?;
     if oid == change.role {
-        return Err(CatalogError::new("55006", "current user cannot be dropped"));
+        return Err(SqlError::new("55006", "current user cannot be dropped"));
     }
     if roles::is_predefined(oid) {
         let what =
             format!("cannot drop role {} because it is required by the database system", role.name);
-        return Err(CatalogError::new("2BP01", what));
+        return Err(SqlError::new("2BP01", what));
     }
     let owned = [owned::dependents_of_role(change, oid), grants].concat();
     if oid == BOOTSTRAP_ROLE || !owned.is_empty() {
         let what =
             format!("role \"{}\" cannot be dropped because some objects depend on it", role.name);
-        let error = CatalogError::new("2BP01", what);
-        return Err(if owned.is_empty() { error } else { error.detail(owned.join("\n")) });
+        let error = SqlError::new("2BP01", what);
+        return Err(if owned.is_empty() { error } else { error.with_detail(owned.join("\n")) });
     }
     let members = change.catalog.roles();
     let members = members.filter(|r| r.member_of.iter().any(|m| m.role == oid));
@@ -79,11 +80,11 @@ fn drop_role(change: &mut CatalogChange, oid: Oid, grants: Vec<String>) -> Resul
 fn expect_free_role(change: &CatalogChange, name: &str) -> Result<()> {
     if change.catalog.role_named(name).is_some() {
         let what = format!("role \"{name}\" already exists");
-        return Err(CatalogError::new("42710", what));
+        return Err(SqlError::new("42710", what));
     }
     if matches!(name, "public" | "none") || name.starts_with("pg_") {
         let what = format!("role name \"{name}\" is reserved");
-        return Err(CatalogError::new("42939", what));
+        return Err(SqlError::new("42939", what));
     }
     Ok(())
 }

@@ -13,7 +13,8 @@ use crate::{
 use catalog::acl::DefaultAcl;
 use catalog::builtin::{BOOTSTRAP_ROLE, roles};
 use catalog::extension::ExtensionDescriptor;
-use catalog::{CatalogError, Oid, Result, Rights, Securable};
+use catalog::{Oid, Result, Rights, Securable};
+use sql_error::SqlError;
 use syntax::schema::SecurableKind;
 
 /// # Errors
@@ -233,7 +234,7 @@ fn refuse_system_role(change: &CatalogChange, role: Oid, action: &str) -> Result
     let message = format!(
         "cannot {action} objects owned by role {name} because they are required by the database system"
     );
-    Err(CatalogError::new("2BP01", message))
+    Err(SqlError::new("2BP01", message))
 }
 
 fn name_of(change: &CatalogChange, object: Securable) -> String {

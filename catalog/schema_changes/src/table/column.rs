@@ -10,10 +10,11 @@ use catalog::conflict::rename_merge;
 use catalog::inheritance::Member;
 use catalog::types::contains_any_type;
 use catalog::{
-    BoundSql, Catalog, CatalogError, ColumnDescriptor, ColumnId, Generated, Identity, Oid, Result,
+    BoundSql, Catalog, ColumnDescriptor, ColumnId, Generated, Identity, Oid, Result,
     TableDescriptor,
 };
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
 
 /// ADD COLUMN. Existing rows are not touched if they read as NULL or as `new.missing`;
 /// otherwise (a volatile default, a sequence, a generated column) `rewrites` asks for a copy,
@@ -28,7 +29,7 @@ pub fn add_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Res
     types::refuse_if_hashed_whole(change, table)?;
     let not_null = new.not_null;
     if change.table(table)?.parent().is_some() && !change.is_recursing {
-        return Err(CatalogError::new("42809", "cannot add column to a partition"));
+        return Err(SqlError::new("42809", "cannot add column to a partition"));
     }
     let column = super::append_column(change, table, new.clone())?;
     let added = find(&*change.table(table)?, &new.name)?.clone();
@@ -52,7 +53,7 @@ fn add_column_to_covered(change: &mut CatalogChange, table: Oid, mut new: NewCol
     (new.default, new.not_null) = (added.default, added.not_null);
     if is_identity && change.catalog.table_tree(table).len() > 1 {
         let message = "cannot recursively add identity column to table that has child tables";
-        return Err(CatalogError::new("42P16", message));
+        return Err(SqlError::new("42P16", message));
     }
     partition::in_partitions(change, table, |change, own| add_column(change, own, new.clone()))?;
     inheritance::add_column_to_children(change, table, &new)
@@ -78,7 +79,7 @@ pub fn rename_column(change: &mut CatalogChange, table: Oid, from: &str, to: &st
     let id = find(&edited, from)?.id;
     if edited.column_named(to).is_some() {
         let what = format!("column \"{to}\" of relation \"{}\" already exists", edited.name);
-        return Err(CatalogError::new("42701", what));
+        return Err(SqlError::new("42701", what));
     }
     partition::refuse_inherited(
         change,
@@ -117,16 +118,16 @@ pub fn set_default(
                 "column \"{}\" of relation \"{relation}\" is an identity column",
                 column.name
             );
-            let error = CatalogError::new("42601", what);
+            let error = SqlError::new("42601", what);
             let hint = "Use ALTER TABLE ... ALTER COLUMN ... DROP IDENTITY instead.";
-            return Err(if default.is_none() { error.hint(hint) } else { error });
+            return Err(if default.is_none() { error.with_hint(hint) } else { error });
         }
         if column.generated.is_some() {
             let what = format!(
                 "column \"{}\" of relation \"{relation}\" is a generated column",
                 column.name
             );
-            return Err(CatalogError::new("42601", what));
+            return Err(SqlError::new("42601", what));
         }
         column.default = bound;
         column.default_sequences = sequences;
@@ -174,12 +175,12 @@ pub fn drop_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Re
     let primary = edited.indexes.iter().find(|index| index.is_declared_primary());
     if primary.is_some_and(|i| i.columns.iter().any(|c| c.column == id)) {
         let what = format!("column \"{column}\" is in a primary key");
-        return Err(CatalogError::new("42P16", what));
+        return Err(SqlError::new("42P16", what));
     }
     if edited.replica_identity_index().is_some_and(|index| index.key_columns().any(|own| own == id))
     {
         let what = format!("column \"{column}\" is in index used as replica identity");
-        return Err(CatalogError::new("42P16", what));
+        return Err(SqlError::new("42P16", what));
     }
     edit_column(change, table, column, |column, relation| {
         if column.identity.is_some() {
@@ -187,7 +188,7 @@ pub fn drop_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Re
                 "column \"{}\" of relation \"{relation}\" is an identity column",
                 column.name
             );
-            return Err(CatalogError::new("42601", what));
+            return Err(SqlError::new("42601", what));
         }
         (column.not_null, column.not_null_name) = (false, None);
         Ok(())
@@ -222,7 +223,7 @@ pub fn set_type(
     if let Some(identity) = &found.identity {
         if !ty.ty.is_integer() {
             let what = "identity column type must be smallint, integer, or bigint";
-            return Err(CatalogError::new("22023", what));
+            return Err(SqlError::new("22023", what));
         }
         let sequence = identity.sequence;
         sequence::alter_sequence(
@@ -291,17 +292,17 @@ pub fn set_expression(
             "column \"{column}\" of relation \"{}\" is not a generated column",
             current.name
         );
-        return Err(CatalogError::new("55000", what));
+        return Err(SqlError::new("55000", what));
     }
     for name in uses {
         if find(&current, name)?.generated.is_some() {
             let what =
                 format!("cannot use generated column \"{name}\" in column generation expression");
-            return Err(CatalogError::new("42P17", what));
+            return Err(SqlError::new("42P17", what));
         }
     }
     if !change.is_recursing && shares_expression(change, &current, column) {
-        return Err(CatalogError::unsupported("SET EXPRESSION on a part of a table hierarchy"));
+        return Err(SqlError::unsupported("SET EXPRESSION on a part of a table hierarchy"));
     }
     partition::in_covered(change, table, |change, own| {
         set_expression(change, own, column, sql, uses)
@@ -349,8 +350,8 @@ fn refuse_retyping_if_used(
         describe::describe(change, user),
         column.name
     );
-    Err(CatalogError::new("0A000", format!("cannot alter type of a column used {place}"))
-        .detail(detail))
+    Err(SqlError::new("0A000", format!("cannot alter type of a column used {place}"))
+        .with_detail(detail))
 }
 
 /// Call it after the column's type has changed.
@@ -373,7 +374,7 @@ pub fn add_identity(
     auto: AutoIncrement,
 ) -> Result<()> {
     let AutoIncrement::Identity { always, options } = auto else {
-        return Err(CatalogError::unsupported("ALTER COLUMN ... ADD SERIAL"));
+        return Err(SqlError::unsupported("ALTER COLUMN ... ADD SERIAL"));
     };
     let edited = change.edit_table(table)?;
     let found = find(&edited, column)?;
@@ -381,18 +382,18 @@ pub fn add_identity(
     if found.identity.is_some() {
         let what =
             format!("column \"{column}\" of relation \"{relation}\" is already an identity column");
-        return Err(CatalogError::new("55000", what));
+        return Err(SqlError::new("55000", what));
     }
     if found.default.is_some() {
         let what =
             format!("column \"{column}\" of relation \"{relation}\" already has a default value");
-        return Err(CatalogError::new("55000", what));
+        return Err(SqlError::new("55000", what));
     }
     if !found.not_null {
         let what = format!(
             "column \"{column}\" of relation \"{relation}\" must be declared NOT NULL before identity can be added"
         );
-        return Err(CatalogError::new("55000", what));
+        return Err(SqlError::new("55000", what));
     }
     let sequence = super::owned_sequence(change, table, column, found.ty.ty.clone(), options)?;
     edit_column(change, table, column, |column, _| {
@@ -421,7 +422,7 @@ pub fn drop_identity(
             let what =
                 format!("column \"{column}\" of relation \"{name}\" is not an identity column");
             if !if_exists {
-                return Err(CatalogError::new("55000", what));
+                return Err(SqlError::new("55000", what));
             }
             change.notice(format!("{what}, skipping"));
             Ok(())
@@ -436,10 +437,10 @@ pub fn identity_sequence(change: &CatalogChange, table: Oid, column: &str) -> Re
     let about = format!("column \"{column}\" of relation \"{}\"", table.name);
     let (_, found) = table
         .column_named(column)
-        .ok_or_else(|| CatalogError::new("42703", format!("{about} does not exist")))?;
+        .ok_or_else(|| SqlError::new("42703", format!("{about} does not exist")))?;
     let identity = found
         .identity
-        .ok_or_else(|| CatalogError::new("55000", format!("{about} is not an identity column")))?;
+        .ok_or_else(|| SqlError::new("55000", format!("{about} is not an identity column")))?;
     Ok(identity.sequence)
 }
 
@@ -454,7 +455,7 @@ pub fn set_identity_always(
             identity.always = always;
             Ok(())
         }
-        None => Err(CatalogError::new(
+        None => Err(SqlError::new(
             "55000",
             format!(
                 "column \"{}\" of relation \"{relation}\" is not an identity column",
@@ -488,14 +489,14 @@ pub fn drop_expression(change: &mut CatalogChange, table: Oid, column: &str) -> 
         if column.is_virtual() {
             let what =
                 "ALTER TABLE / DROP EXPRESSION is not supported for virtual generated columns";
-            return Err(CatalogError::new("0A000", what));
+            return Err(SqlError::new("0A000", what));
         }
         if column.generated.take().is_none() {
             let what = format!(
                 "column \"{}\" of relation \"{relation}\" is not a stored generated column",
                 column.name
             );
-            return Err(CatalogError::new("55000", what));
+            return Err(SqlError::new("55000", what));
         }
         Ok(())
     })
@@ -547,7 +548,7 @@ pub fn drop_column(
             ));
             Ok(())
         }
-        None => Err(CatalogError::no_column(column, &edited.name)),
+        None => Err(SqlError::no_column(column, &edited.name)),
     }
 }
 
@@ -568,7 +569,7 @@ pub(super) fn edit_column(
 
 fn find<'a>(table: &'a TableDescriptor, column: &str) -> Result<&'a ColumnDescriptor> {
     let found = table.column_named(column).map(|(_, c)| c);
-    found.ok_or_else(|| CatalogError::no_column(column, &table.name))
+    found.ok_or_else(|| SqlError::no_column(column, &table.name))
 }
 
 /// Whether every stored value of `old` is, byte for byte, a valid value of `new`.

@@ -11,9 +11,10 @@ use catalog::inheritance::Member;
 use catalog::naming::{free_name, joined};
 use catalog::table::ROWS_INDEX;
 use catalog::{
-    CatalogError, CheckConstraint, ColumnId, ConstraintDescriptor, ConstraintKind, IndexColumn,
-    IndexDescriptor, IndexState, Oid, Result, TableDescriptor, TemporalKey, options,
+    CheckConstraint, ColumnId, ConstraintDescriptor, ConstraintKind, IndexColumn, IndexDescriptor,
+    IndexState, Oid, Result, TableDescriptor, TemporalKey, options,
 };
+use sql_error::SqlError;
 use std::collections::HashSet;
 
 /// What ADD PRIMARY KEY does about rows that are already there, keyed by something else.
@@ -100,9 +101,9 @@ pub fn add_unique(change: &mut CatalogChange, table: Oid, new: NewKeyConstraint)
 pub fn add_exclusion(change: &mut CatalogChange, table: Oid, new: NewExclusion) -> Result<Oid> {
     if change.table(table)?.is_partitioned() {
         if new.temporal.is_some() {
-            return Err(CatalogError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
+            return Err(SqlError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
         }
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "0A000",
             "exclusion constraints are not supported on partitioned tables",
         ));
@@ -136,9 +137,9 @@ pub fn add_unique_using_index(
     primary: bool,
 ) -> Result<Oid> {
     let found = change.catalog.index(index);
-    let (table, found) = found.ok_or_else(|| CatalogError::no_relation(&index.to_string()))?;
+    let (table, found) = found.ok_or_else(|| SqlError::no_relation(&index.to_string()))?;
     if table.is_partitioned() {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "0A000",
             "ALTER TABLE / ADD CONSTRAINT USING INDEX is not supported on partitioned tables",
         ));
@@ -227,14 +228,14 @@ pub fn validate_constraint(change: &mut CatalogChange, table: Oid, name: &str) -
     let mut edited = change.edit_table(table)?;
     match edited.constraint_named(name) {
         Some(found) if !found.kind.is_enforced() => {
-            return Err(CatalogError::new("55000", "cannot validate NOT ENFORCED constraint"));
+            return Err(SqlError::new("55000", "cannot validate NOT ENFORCED constraint"));
         }
         None if edited.not_null_named(name).is_some() => return Ok(()),
         _ => {}
     }
     let relation = edited.name.clone();
     let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
-    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    let constraint = constraint.ok_or_else(|| SqlError::no_constraint(name, &relation))?;
     if !constraint.validated {
         constraint.validated = true;
         let constraint = constraint.oid;
@@ -268,7 +269,7 @@ pub fn invalidate_constraint(
     let mut edited = change.edit_table(table)?;
     for own in edited.constraints.iter_mut().filter(|own| own.oid == constraint) {
         if own.index().is_some() {
-            return Err(CatalogError::unsupported("marking a key as not validated"));
+            return Err(SqlError::unsupported("marking a key as not validated"));
         }
         own.validated = false;
     }
@@ -290,12 +291,12 @@ pub fn set_deferral(
     let mut edited = change.edit_table(table)?;
     let relation = edited.name.clone();
     let constraint = edited.constraints.iter_mut().find(|c| c.name == name);
-    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    let constraint = constraint.ok_or_else(|| SqlError::no_constraint(name, &relation))?;
     if !matches!(constraint.kind, ConstraintKind::ForeignKey(_)) {
         let what = format!(
             "constraint \"{name}\" of relation \"{relation}\" is not a foreign key constraint"
         );
-        return Err(CatalogError::new("42809", what));
+        return Err(SqlError::new("42809", what));
     }
     (constraint.deferrable, constraint.initially_deferred) = (deferrable, initially_deferred);
     let oid = constraint.oid;
@@ -324,7 +325,7 @@ pub fn rename_constraint(
     let found = edited.constraint_named(from);
     let found = found.ok_or_else(|| {
         let what = format!("constraint \"{from}\" for table \"{}\" does not exist", edited.name);
-        CatalogError::new("42704", what)
+        SqlError::new("42704", what)
     })?;
     if let Some(index) = found.index() {
         return super::rename_relation(change, index, to);
@@ -393,7 +394,7 @@ pub fn drop_constraint(
             ));
             Ok(())
         }
-        None => Err(CatalogError::no_constraint(name, &edited.name)),
+        None => Err(SqlError::no_constraint(name, &edited.name)),
     }
 }
 
@@ -450,7 +451,7 @@ pub(super) fn expect_no_primary_key(table: &TableDescriptor) -> Result<()> {
         return Ok(());
     }
     let what = format!("multiple primary keys for table \"{}\" are not allowed", table.name);
-    Err(CatalogError::new("42P16", what))
+    Err(SqlError::new("42P16", what))
 }
 
 /// A constraint can take over only an index that its own definition would create again, as in a dump.
@@ -458,10 +459,10 @@ fn expect_fit_for_key(table: &TableDescriptor, index: &IndexDescriptor) -> Resul
     let name = &index.name;
     if table.constraint_of_index(index.oid).is_some() {
         let what = format!("index \"{name}\" is already associated with a constraint");
-        return Err(CatalogError::new("55000", what));
+        return Err(SqlError::new("55000", what));
     }
     if !index.is_valid() {
-        return Err(CatalogError::new("55000", format!("index \"{name}\" is not valid")));
+        return Err(SqlError::new("55000", format!("index \"{name}\" is not valid")));
     }
     let sorts_otherwise = |(at, key): &(usize, &IndexColumn)| {
         key.descending
@@ -481,16 +482,16 @@ fn expect_fit_for_key(table: &TableDescriptor, index: &IndexDescriptor) -> Resul
         return Ok(());
     };
     let detail = "Cannot create a primary key or unique constraint using such an index.";
-    Err(CatalogError::new("42809", what).detail(detail))
+    Err(SqlError::new("42809", what).with_detail(detail))
 }
 
 pub(super) fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {
     table.constraint_named(name).map_or(Ok(()), |_| Err(constraint_exists(table, name)))
 }
 
-pub(super) fn constraint_exists(table: &TableDescriptor, name: &str) -> CatalogError {
+pub(super) fn constraint_exists(table: &TableDescriptor, name: &str) -> SqlError {
     let what = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
-    CatalogError::new("42710", what)
+    SqlError::new("42710", what)
 }
 
 fn key_columns(table: &TableDescriptor, names: &[String], kind: &str) -> Result<Vec<ColumnId>> {
@@ -498,10 +499,10 @@ fn key_columns(table: &TableDescriptor, names: &[String], kind: &str) -> Result<
     let mut ids = Vec::with_capacity(names.len());
     for name in names {
         let found = table.column_named(name).map(|(_, c)| c.id);
-        ids.push(found.ok_or_else(|| CatalogError::no_key_column(name))?);
+        ids.push(found.ok_or_else(|| SqlError::no_key_column(name))?);
         if !seen.insert(name) {
             let what = format!("column \"{name}\" appears twice in {kind} constraint");
-            return Err(CatalogError::new("42701", what));
+            return Err(SqlError::new("42701", what));
         }
     }
     Ok(ids)

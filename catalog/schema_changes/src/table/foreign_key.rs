@@ -5,10 +5,10 @@ use super::partition::{self, clones};
 use crate::{CatalogChange, NewForeignKey, Validation};
 use catalog::naming::{free_name, joined};
 use catalog::{
-    CatalogError, ColumnId, ConstraintKind, ForeignKey, IndexDescriptor, Oid, Relation, Result,
-    TableDescriptor,
+    ColumnId, ConstraintKind, ForeignKey, IndexDescriptor, Oid, Relation, Result, TableDescriptor,
 };
 use datum::SqlType;
+use sql_error::SqlError;
 
 pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKey) -> Result<Oid> {
     let holder = change.edit_table(table)?;
@@ -17,9 +17,9 @@ pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKe
         Some(Relation::Table(table)) => table.clone(),
         Some(other) => {
             let what = format!("referenced relation \"{}\" is not a table", other.name());
-            return Err(CatalogError::new("42809", what));
+            return Err(SqlError::new("42809", what));
         }
-        None => return Err(CatalogError::no_relation(&new.referenced_table.to_string())),
+        None => return Err(SqlError::no_relation(&new.referenced_table.to_string())),
     };
     if holder.is_partitioned() && (change.is_only || new.not_valid) {
         let action = if change.is_only { "use ONLY for" } else { "add NOT VALID" };
@@ -27,23 +27,23 @@ pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKe
             "cannot {action} foreign key on partitioned table \"{}\" referencing relation \"{}\"",
             holder.name, referenced.name
         );
-        return Err(CatalogError::new("42809", what));
+        return Err(SqlError::new("42809", what));
     }
     if columns.iter().any(|id| holder.column(*id).is_some_and(|own| own.is_virtual())) {
         let what = "foreign key constraints on virtual generated columns are not supported";
-        return Err(CatalogError::new("0A000", what));
+        return Err(SqlError::new("0A000", what));
     }
     let referenced_columns = if new.referenced_columns.is_empty() {
         let primary = referenced.indexes.iter().find(|own| own.is_declared_primary());
         if primary.is_some_and(|own| own.temporal.is_some()) && !new.has_period {
             let what =
                 "foreign key must use PERIOD when referencing a primary key using WITHOUT OVERLAPS";
-            return Err(CatalogError::new("42830", what));
+            return Err(SqlError::new("42830", what));
         }
         let primary = primary.ok_or_else(|| {
             let what =
                 format!("there is no primary key for referenced table \"{}\"", referenced.name);
-            CatalogError::new("42704", what)
+            SqlError::new("42704", what)
         })?;
         primary.columns.iter().map(|c| c.column).collect()
     } else {
@@ -51,7 +51,7 @@ pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKe
     };
     if columns.len() != referenced_columns.len() {
         let what = "number of referencing and referenced columns for foreign key disagree";
-        return Err(CatalogError::new("42830", what));
+        return Err(SqlError::new("42830", what));
     }
     let referenced_index = if new.has_period {
         temporal_index(&referenced, &referenced_columns)?.oid
@@ -110,13 +110,13 @@ pub fn set_enforced(
     let mut edited = change.edit_table(table)?;
     let relation = edited.name.clone();
     let constraint = edited.constraints.iter_mut().find(|own| own.name == name);
-    let constraint = constraint.ok_or_else(|| CatalogError::no_constraint(name, &relation))?;
+    let constraint = constraint.ok_or_else(|| SqlError::no_constraint(name, &relation))?;
     let (oid, parent) = (constraint.oid, constraint.parent);
     let ConstraintKind::ForeignKey(key) = &mut constraint.kind else {
         let what = format!(
             "cannot alter enforceability of constraint \"{name}\" of relation \"{relation}\""
         );
-        return Err(CatalogError::new("42809", what));
+        return Err(SqlError::new("42809", what));
     };
     partition::refuse_inherited(
         change,
@@ -150,7 +150,7 @@ fn positions_in_key(
             let what = format!(
                 "column \"{name}\" referenced in ON DELETE SET action must be part of foreign key"
             );
-            CatalogError::new("42P10", what)
+            SqlError::new("42P10", what)
         })?;
         if !positions.contains(&at) {
             positions.push(at);
@@ -164,7 +164,7 @@ fn referencing_columns(table: &TableDescriptor, names: &[String]) -> Result<Vec<
         table.column_named(name).map(|(_, c)| c.id).ok_or_else(|| {
             let what =
                 format!("column \"{name}\" referenced in foreign key constraint does not exist");
-            CatalogError::new("42703", what)
+            SqlError::new("42703", what)
         })
     };
     names.iter().map(find).collect()
@@ -191,7 +191,7 @@ fn matching_index<'a>(
                 "cannot use a deferrable unique constraint for referenced table \"{}\"",
                 table.name
             );
-            return CatalogError::new("55000", what);
+            return SqlError::new("55000", what);
         }
         no_matching_key(table)
     })
@@ -212,12 +212,12 @@ fn temporal_index<'a>(
     table.indexes.iter().find(fits).ok_or_else(|| no_matching_key(table))
 }
 
-fn no_matching_key(table: &TableDescriptor) -> CatalogError {
+fn no_matching_key(table: &TableDescriptor) -> SqlError {
     let what = format!(
         "there is no unique constraint matching given keys for referenced table \"{}\"",
         table.name
     );
-    CatalogError::new("42830", what)
+    SqlError::new("42830", what)
 }
 
 fn check_comparable(
@@ -241,7 +241,7 @@ fn check_comparable(
         ours.ty.ty.name(),
         theirs.ty.ty.name()
     );
-    Err(CatalogError::new("42804", what).detail(detail))
+    Err(SqlError::new("42804", what).with_detail(detail))
 }
 
 /// Whether `referencing = referenced` has a btree operator, implicit casts to the referenced type included.

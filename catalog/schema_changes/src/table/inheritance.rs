@@ -10,9 +10,9 @@ use catalog::collation::column_collation;
 use catalog::inheritance::{Inheritance, Member};
 use catalog::temporary::is_temporary;
 use catalog::{
-    CatalogError, CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result,
-    TableDescriptor,
+    CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result, TableDescriptor,
 };
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 /// Generations in one hierarchy. New columns and checks descend by recursion.
@@ -41,12 +41,12 @@ pub fn inherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()
 pub fn disinherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
     let mut edited = change.edit_table(table)?;
     if edited.parent().is_some() {
-        return Err(CatalogError::new("42809", "cannot change inheritance of a partition"));
+        return Err(SqlError::new("42809", "cannot change inheritance of a partition"));
     }
     if !edited.inheritance.parents.contains(&parent) {
         let (above, name) = (describe::relation_name(change, parent), &edited.name);
         let message = format!("relation \"{above}\" is not a parent of relation \"{name}\"");
-        return Err(CatalogError::new("42P01", message));
+        return Err(SqlError::new("42P01", message));
     }
     edited.inheritance.parents.retain(|own| *own != parent);
     change.catalog.forget_stale_members(&mut edited);
@@ -97,8 +97,8 @@ pub(super) fn merge_inherited_columns(
     }
     if let Some(name) = conflicts.first() {
         let message = format!("column \"{name}\" inherits conflicting default values");
-        return Err(CatalogError::new("42611", message)
-            .hint("To resolve the conflict, specify a default explicitly."));
+        return Err(SqlError::new("42611", message)
+            .with_hint("To resolve the conflict, specify a default explicitly."));
     }
     new.columns = merged;
     Ok(undeclared)
@@ -136,14 +136,14 @@ fn link_child(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()>
     expect_fit(&own, &above)?;
     if table == parent || change.catalog.descendants(table).contains(&parent) {
         let detail = format!("\"{}\" is already a child of \"{}\".", above.name, own.name);
-        let error = CatalogError::new("42P07", "circular inheritance not allowed");
-        return Err(error.detail(detail));
+        let error = SqlError::new("42P07", "circular inheritance not allowed");
+        return Err(error.with_detail(detail));
     }
     let levels = levels(change, parent, |links| &links.parents)
         + levels(change, table, |links| &links.children);
     if levels > LEVELS_MAX {
         let message = format!("inheritance can be nested at most {LEVELS_MAX} levels deep");
-        return Err(CatalogError::new("54001", message));
+        return Err(SqlError::new("54001", message));
     }
     change.edit_links(table, |links| links.parents.push(parent))?;
     change.edit_links(parent, |links| links.children.push(table))
@@ -182,7 +182,7 @@ pub(super) fn refuse_only_parent(
     message: impl Into<String>,
 ) -> Result<()> {
     match change.is_only && change.table(table)?.has_children() {
-        true => Err(CatalogError::new("42P16", message)),
+        true => Err(SqlError::new("42P16", message)),
         false => partition::refuse_only(change, table, message),
     }
 }
@@ -222,7 +222,7 @@ pub(super) fn add_column_to_children(
         let differs = |sqlstate, what| {
             let message =
                 format!("child table \"{}\" has different {what} for column \"{name}\"", own.name);
-            Err(CatalogError::new(sqlstate, message))
+            Err(SqlError::new(sqlstate, message))
         };
         if found.ty != new.ty {
             return differs("42804", "type");
@@ -307,7 +307,7 @@ pub(super) fn declare_inherited_check(
     }
     if !check.not_enforced && !found.kind.is_enforced() {
         if own.has_children() {
-            return Err(CatalogError::unsupported(
+            return Err(SqlError::unsupported(
                 "enforcing an inherited check in a table with children",
             ));
         }
@@ -376,7 +376,7 @@ pub(crate) fn check_inherited_columns(
     let parents = table.inheritance.parents.iter().filter_map(|oid| change.catalog.table(*oid));
     let mut inherited = parents.flat_map(|parent| &parent.columns);
     match inherited.find(|column| table.column_named(&column.name).is_none()) {
-        Some(column) => Err(CatalogError::unsupported(format_args!(
+        Some(column) => Err(SqlError::unsupported(format_args!(
             "dropping the inherited column \"{}\" of table \"{}\" by CASCADE",
             column.name, table.name
         ))),
@@ -399,7 +399,7 @@ fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
     } else if is_temporary(parent.oid) && !is_temporary(table.oid) {
         ("42809", format!("cannot inherit from temporary relation \"{name}\""))
     } else if is_temporary(table.oid) && !is_temporary(parent.oid) {
-        return Err(CatalogError::unsupported("a temporary child of a permanent table"));
+        return Err(SqlError::unsupported("a temporary child of a permanent table"));
     } else if let Some(own) = table
         .triggers
         .iter()
@@ -417,7 +417,7 @@ fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(CatalogError::new(sqlstate, message))
+    Err(SqlError::new(sqlstate, message))
 }
 
 fn collation_of(column: &NewColumn) -> Option<Oid> {
@@ -427,11 +427,11 @@ fn collation_of(column: &NewColumn) -> Option<Oid> {
 /// `kind` begins the message.
 fn expect_same_type(known: &NewColumn, other: &NewColumn, kind: &str) -> Result<()> {
     let conflict = |sqlstate, what| {
-        CatalogError::new(sqlstate, format!("{kind} \"{}\" has a {what} conflict", known.name))
+        SqlError::new(sqlstate, format!("{kind} \"{}\" has a {what} conflict", known.name))
     };
     if known.ty != other.ty {
         let detail = format!("{} versus {}", known.ty.ty.name(), other.ty.ty.name());
-        return Err(conflict("42804", "type").detail(detail));
+        return Err(conflict("42804", "type").with_detail(detail));
     }
     match collation_of(known) == collation_of(other) {
         true => Ok(()),
@@ -447,11 +447,11 @@ fn merge_inherited(known: &mut NewColumn, other: &NewColumn) -> Result<bool> {
         || known.is_virtual != other.is_virtual
     {
         let message = format!("inherited column \"{name}\" has a generation conflict");
-        return Err(CatalogError::new("42804", message));
+        return Err(SqlError::new("42804", message));
     }
     if known.generated != other.generated {
         let message = format!("column \"{name}\" inherits conflicting generation expressions");
-        return Err(CatalogError::new("42611", message));
+        return Err(SqlError::new("42611", message));
     }
     known.not_null |= other.not_null;
     known.not_null_name = known.not_null_name.take().or_else(|| other.not_null_name.clone());
@@ -470,7 +470,7 @@ fn merge_declared(
         let what = if has_default { "default" } else { "a generation expression" };
         let message =
             format!("column \"{}\" inherits from generated column but specifies {what}", own.name);
-        return Err(CatalogError::new("42611", message));
+        return Err(SqlError::new("42611", message));
     }
     own.not_null |= inherited.not_null;
     own.not_null_name = own.not_null_name.take().or_else(|| inherited.not_null_name.clone());
@@ -496,18 +496,18 @@ fn expect_as_valid(
     }
 }
 
-fn conflicting_check(name: &str, kind: &str, table: &TableDescriptor) -> CatalogError {
+fn conflicting_check(name: &str, kind: &str, table: &TableDescriptor) -> SqlError {
     let message = format!(
         "constraint \"{name}\" conflicts with {kind} constraint on relation \"{}\"",
         table.name
     );
-    CatalogError::new("42P17", message)
+    SqlError::new("42P17", message)
 }
 
-fn inherited_error(member: Member<'_>, verb: &str) -> CatalogError {
+fn inherited_error(member: Member<'_>, verb: &str) -> SqlError {
     let message = match member {
         Member::Column(name) => format!("cannot {verb} inherited column \"{name}\""),
         Member::Check(name) => format!("cannot {verb} inherited constraint \"{name}\""),
     };
-    CatalogError::new("42P16", message)
+    SqlError::new("42P16", message)
 }

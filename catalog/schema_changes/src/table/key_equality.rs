@@ -5,10 +5,9 @@
 
 use crate::CatalogChange;
 use catalog::partition::KeyPart;
-use catalog::{
-    CatalogError, ColumnId, ForeignKey, IndexDescriptor, Oid, Result, TableDescriptor, collation,
-};
+use catalog::{ColumnId, ForeignKey, IndexDescriptor, Oid, Result, TableDescriptor, collation};
 use datum::{Collator, SqlType};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 /// For an index whose collations are settled.
@@ -75,7 +74,7 @@ pub(super) fn check_reference_equality(
         let wanted = of_column(parent, *referenced);
         if of_column(child, *column) != wanted || of_index != wanted.as_ref() {
             return Err(not_supported_for("a foreign key between different collations")
-                .hint("Give both columns and the referenced index the same collation."));
+                .with_hint("Give both columns and the referenced index the same collation."));
         }
     }
     Ok(())
@@ -111,6 +110,6 @@ fn has_nondeterministic_field(change: &CatalogChange, ty: &SqlType) -> bool {
     false
 }
 
-fn not_supported_for(what: &str) -> CatalogError {
-    CatalogError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
+fn not_supported_for(what: &str) -> SqlError {
+    SqlError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
 }

@@ -25,13 +25,14 @@ use catalog::naming::{free_name, joined};
 use catalog::sql_text::{self, bind_sequences};
 use catalog::table::ROWS_INDEX;
 use catalog::{
-    BoundSql, CatalogError, ColumnDescriptor, ColumnId, FIRST_NORMAL_OID, Generated, Identity,
-    IndexDescriptor, IndexExpression, IndexId, IndexState, Oid, Relation, Result, RowKey,
-    Securable, TableDescriptor, TableOptions, index_method, options, rows,
+    BoundSql, ColumnDescriptor, ColumnId, FIRST_NORMAL_OID, Generated, Identity, IndexDescriptor,
+    IndexExpression, IndexId, IndexState, Oid, Relation, Result, RowKey, Securable,
+    TableDescriptor, TableOptions, index_method, options, rows,
 };
 use core_domain::{Key, Span};
 use datum::{ColumnType, SqlType};
 use partition::clones;
+use sql_error::SqlError;
 
 const COLUMNS_MAX: usize = 1600;
 const INDEX_COLUMNS_MAX: usize = 32;
@@ -81,7 +82,7 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
     for column in &new.columns {
         if !names.insert(column.name.clone()) {
             let what = format!("column \"{}\" specified more than once", column.name);
-            return Err(CatalogError::new("42701", what));
+            return Err(SqlError::new("42701", what));
         }
     }
     append_columns(change, oid, new.columns)?;
@@ -148,20 +149,20 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
     let mut edited = change.edit_table(table)?;
     if edited.columns.len() >= COLUMNS_MAX {
         let what = format!("tables can have at most {COLUMNS_MAX} columns");
-        return Err(CatalogError::new("54011", what));
+        return Err(SqlError::new("54011", what));
     }
     if edited.column_named(&new.name).is_some() {
         let what =
             format!("column \"{}\" of relation \"{}\" already exists", new.name, edited.name);
-        return Err(CatalogError::new("42701", what));
+        return Err(SqlError::new("42701", what));
     }
     if SYSTEM_COLUMNS.contains(&new.name.as_str()) {
         let what = format!("column name \"{}\" conflicts with a system column name", new.name);
-        return Err(CatalogError::new("42701", what));
+        return Err(SqlError::new("42701", what));
     }
     if matches!(new.ty.ty, SqlType::Void | SqlType::Unknown | SqlType::Record) {
         let what = format!("column \"{}\" has pseudo-type {}", new.name, new.ty.ty.name());
-        return Err(CatalogError::new("42P16", what));
+        return Err(SqlError::new("42P16", what));
     }
     if new.is_virtual {
         check_virtual_type(&new.name, &new.ty)?;
@@ -232,7 +233,7 @@ fn owned_sequence(
 ) -> Result<Oid> {
     if !ty.is_integer() {
         let what = "identity column type must be smallint, integer, or bigint";
-        return Err(CatalogError::new("22023", what));
+        return Err(SqlError::new("22023", what));
     }
     let owner = change.edit_table(table)?;
     let (schema, name) = options.name.clone().unwrap_or_else(|| {
@@ -277,15 +278,15 @@ fn index_descriptor(change: &CatalogChange, new: NewIndex, label: &str) -> Resul
         }
         let found = table.column_named(&column.name);
         let (_, found) = found.ok_or_else(|| {
-            CatalogError::new("42703", format!("column \"{}\" does not exist", column.name))
+            SqlError::new("42703", format!("column \"{}\" does not exist", column.name))
         })?;
         columns.push(column.place(found.id));
     }
     let mut include = Vec::new();
     for name in &new.include {
-        let (_, column) = table.column_named(name).ok_or_else(|| {
-            CatalogError::new("42703", format!("column \"{name}\" does not exist"))
-        })?;
+        let (_, column) = table
+            .column_named(name)
+            .ok_or_else(|| SqlError::new("42703", format!("column \"{name}\" does not exist")))?;
         include.push(column.id);
     }
     let name = match new.name {
@@ -331,13 +332,13 @@ fn attach_index(
     let mut table = change.edit_table(table)?;
     if index.columns.len() > INDEX_COLUMNS_MAX {
         let what = format!("cannot use more than {INDEX_COLUMNS_MAX} columns in an index");
-        return Err(CatalogError::new("54011", what));
+        return Err(SqlError::new("54011", what));
     }
     let is_virtual = |id: ColumnId| table.column(id).is_some_and(ColumnDescriptor::is_virtual);
     if index.key_columns().chain(index.include.iter().copied()).any(is_virtual) {
         let what = if index.primary { "primary keys" } else { "indexes" };
         let what = format!("{what} on virtual generated columns are not supported");
-        return Err(CatalogError::new("0A000", what));
+        return Err(SqlError::new("0A000", what));
     }
     settle_method(change, &table, &mut index)?;
     collation::settle_collations(change, &table, &mut index);
@@ -379,7 +380,7 @@ pub fn truncate(
     let mut all: Vec<Oid> = Vec::new();
     for table in tables {
         if change.table(*table)?.is_partitioned() && change.is_only {
-            return Err(CatalogError::new("42809", "cannot truncate only a partitioned table"));
+            return Err(SqlError::new("42809", "cannot truncate only a partitioned table"));
         }
         for table in change.tree_oids(*table) {
             if !all.contains(&table) {
@@ -406,7 +407,7 @@ pub fn truncate(
                     "Truncate table \"{holder_name}\" at the same time, or use TRUNCATE ... \
                      CASCADE."
                 );
-                return Err(CatalogError::new("0A000", what).detail(detail).hint(hint));
+                return Err(SqlError::new("0A000", what).with_detail(detail).with_hint(hint));
             }
             if !all.contains(&holder) {
                 change.notice(format!("truncate cascades to table \"{holder_name}\""));
@@ -432,7 +433,7 @@ pub fn truncate(
 /// RENAME TO, for tables, views, sequences and indexes.
 pub fn rename_relation(change: &mut CatalogChange, oid: Oid, to: &str) -> Result<()> {
     let relation = change.catalog.relation_by_oid(oid);
-    let relation = relation.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
+    let relation = relation.ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
     change.expect_schema(relation.schema(), to)?;
     change.expect_free_name(relation.schema(), to)?;
     if matches!(relation, Relation::Table(_) | Relation::View(_)) {
@@ -475,7 +476,7 @@ pub fn rename_relation(change: &mut CatalogChange, oid: Oid, to: &str) -> Result
 /// ALTER ... SET SCHEMA, for tables (with their indexes and sequences), views and sequences.
 pub fn set_schema(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Result<()> {
     let relation = change.catalog.relation_by_oid(oid);
-    let relation = relation.ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
+    let relation = relation.ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
     let name = relation.name().to_owned();
     change.expect_schema(schema, &name)?;
     if relation.schema() == schema {
@@ -484,7 +485,7 @@ pub fn set_schema(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Result<(
     if change.catalog.relation(schema, &name).is_some() {
         let schema = change.catalog.schema_name(schema).unwrap_or_default();
         let what = format!("relation \"{name}\" already exists in schema \"{schema}\"");
-        return Err(CatalogError::new("42P07", what));
+        return Err(SqlError::new("42P07", what));
     }
     match relation {
         Relation::Table(_) => {
@@ -513,7 +514,7 @@ pub fn set_schema(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Result<(
         }
         Relation::Index(..) => {
             let what = format!("\"{name}\" is an index");
-            return Err(CatalogError::new("42809", what));
+            return Err(SqlError::new("42809", what));
         }
         Relation::Virtual(_) => unreachable_system()?,
     }
@@ -552,7 +553,7 @@ pub fn set_owner(change: &mut CatalogChange, oid: Oid, role: Oid) -> Result<()> 
             change.put_sequence(sequence);
         }
         Some(Relation::Index(..) | Relation::Virtual(_)) | None => {
-            return Err(CatalogError::no_relation(&oid.to_string()));
+            return Err(SqlError::no_relation(&oid.to_string()));
         }
     }
     Ok(())
@@ -634,13 +635,13 @@ fn change_options(options: &mut Vec<(String, String)>, changes: &[(String, Optio
 
 fn unreachable_system() -> Result<()> {
     let what = "permission denied: system catalogs cannot be changed";
-    Err(CatalogError::new("42501", what))
+    Err(SqlError::new("42501", what))
 }
 
 pub(crate) fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>> {
     let find = |name: &String| {
         let found = table.column_named(name).map(|(_, c)| c.id);
-        found.ok_or_else(|| CatalogError::no_column(name, &table.name))
+        found.ok_or_else(|| SqlError::no_column(name, &table.name))
     };
     names.iter().map(find).collect()
 }
@@ -652,5 +653,5 @@ fn check_virtual_type(column: &str, ty: &ColumnType) -> Result<()> {
     }
     let kind = if ty.domain.is_some() { "domain" } else { "user-defined" };
     let what = format!("virtual generated column \"{column}\" cannot have a {kind} type");
-    Err(CatalogError::new("0A000", what))
+    Err(SqlError::new("0A000", what))
 }

@@ -6,7 +6,8 @@
 
 use super::{column, constraint, partition};
 use crate::CatalogChange;
-use catalog::{CatalogError, Oid, Result, TableDescriptor};
+use catalog::{Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 
 /// The table constraint `[CONSTRAINT name] NOT NULL column`.
 ///
@@ -28,7 +29,7 @@ pub fn add_not_null(
             "cannot create not-null constraint \"{name}\" on column \"{column}\" of table \"{}\"",
             own.name
         );
-        return Err(CatalogError::new("55000", message));
+        return Err(SqlError::new("55000", message));
     }
     expect_free(&own, column, name)?;
     name_not_null(change, table, column, given, name)
@@ -52,7 +53,7 @@ pub(super) fn drop_named_not_null(
     if inherits_not_null(change, &own, &column.name) {
         let message =
             format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", own.name);
-        return Err(CatalogError::new("42P16", message));
+        return Err(SqlError::new("42P16", message));
     }
     column::drop_not_null(change, table, &column.name).map(|()| true)
 }
@@ -69,7 +70,7 @@ pub(super) fn rename_not_null(
     let Some(column) = found else { return Ok(false) };
     if inherits_not_null(change, &own, &column.name) {
         let message = format!("cannot rename inherited constraint \"{from}\"");
-        return Err(CatalogError::new("42P16", message));
+        return Err(SqlError::new("42P16", message));
     }
     expect_free(&own, &column.name, to)?;
     name_not_null(change, table, &column.name, Some(from), to).map(|()| true)

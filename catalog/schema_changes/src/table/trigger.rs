@@ -5,7 +5,8 @@ use crate::dependency::Object;
 use crate::{CatalogChange, DropBehavior, describe, removal};
 use catalog::snapshot::references;
 use catalog::trigger::TriggerDescriptor;
-use catalog::{CatalogError, Oid, Relation, Result, Rights, Securable};
+use catalog::{Oid, Relation, Result, Rights, Securable};
+use sql_error::SqlError;
 use syntax::schema::{TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming};
 
 /// # Errors
@@ -17,7 +18,7 @@ pub fn create_trigger(
     or_replace: bool,
 ) -> Result<Oid> {
     let found = change.catalog.relation_by_oid(relation);
-    let found = found.ok_or_else(|| CatalogError::no_relation(&relation.to_string()))?;
+    let found = found.ok_or_else(|| SqlError::no_relation(&relation.to_string()))?;
     check_relation(&found, &new)?;
     check_form(&new)?;
     let is_by_owner = Rights::of(change.role, change.database, &change.catalog)
@@ -29,7 +30,7 @@ pub fn create_trigger(
     let function = new.function.routine().and_then(|oid| change.catalog.routine(oid));
     if let Some(function) = function.filter(|own| !own.returns_trigger()) {
         let message = format!("function {} must return type trigger", function.name);
-        return Err(CatalogError::new("42P17", message));
+        return Err(SqlError::new("42P17", message));
     }
     let taken = |why| Err(trigger_clash(change, relation, &new.name, why));
     let oid = match trigger_named(change, relation, &new.name).ok() {
@@ -73,7 +74,7 @@ pub fn rename_trigger(
             (describe::relation_name(change, relation), describe::relation_name(change, above));
         let message = format!("cannot rename trigger \"{from}\" on table \"{table}\"");
         let hint = format!("Rename the trigger on the partitioned table \"{above}\" instead.");
-        return Err(CatalogError::new("0A000", message).hint(hint));
+        return Err(SqlError::new("0A000", message).with_hint(hint));
     }
     if from != to && trigger_named(change, relation, to).is_ok() {
         return Err(trigger_clash(change, relation, to, "already exists"));
@@ -199,16 +200,13 @@ fn trigger_named<'c>(
 ) -> Result<&'c TriggerDescriptor> {
     change.catalog.triggers_on(relation).iter().find(|own| own.name == name).ok_or_else(|| {
         let table = describe::relation_name(change, relation);
-        CatalogError::new(
-            "42704",
-            format!("trigger \"{name}\" for table \"{table}\" does not exist"),
-        )
+        SqlError::new("42704", format!("trigger \"{name}\" for table \"{table}\" does not exist"))
     })
 }
 
-fn trigger_clash(change: &CatalogChange, relation: Oid, name: &str, why: &str) -> CatalogError {
+fn trigger_clash(change: &CatalogChange, relation: Oid, name: &str, why: &str) -> SqlError {
     let relation = describe::relation_name(change, relation);
-    CatalogError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
+    SqlError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
 }
 
 fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
@@ -227,13 +225,13 @@ fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()
         b'v' if has_tables => ("view", "Triggers on views cannot have transition tables."),
         b'r' | b'p' | b'v' => return Ok(()),
         _ => {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42809",
                 format!("relation \"{name}\" cannot have triggers"),
             ));
         }
     };
-    Err(CatalogError::new("42809", format!("\"{name}\" is a {kind}")).detail(detail))
+    Err(SqlError::new("42809", format!("\"{name}\" is a {kind}")).with_detail(detail))
 }
 
 fn check_form(new: &TriggerDescriptor) -> Result<()> {
@@ -250,7 +248,7 @@ fn check_form(new: &TriggerDescriptor) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(CatalogError::new("0A000", message))
+    Err(SqlError::new("0A000", message))
 }
 
 fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
@@ -259,11 +257,8 @@ fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> 
         return Ok(());
     } else if new.for_each_row && table.is_partitioned() {
         let detail = "ROW triggers with transition tables are not supported on partitioned tables.";
-        return Err(CatalogError::new(
-            "0A000",
-            format!("\"{}\" is a partitioned table", table.name),
-        )
-        .detail(detail));
+        return Err(SqlError::new("0A000", format!("\"{}\" is a partitioned table", table.name))
+            .with_detail(detail));
     } else if new.for_each_row && table.parent().is_some() {
         ("0A000", "ROW triggers with transition tables are not supported on partitions")
     } else if new.for_each_row && !table.inheritance.parents.is_empty() {
@@ -285,5 +280,5 @@ fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> 
     } else {
         return Ok(());
     };
-    Err(CatalogError::new(sqlstate, message))
+    Err(SqlError::new(sqlstate, message))
 }

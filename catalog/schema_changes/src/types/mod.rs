@@ -11,12 +11,13 @@ use catalog::types::{
     DomainCheck, DomainDescriptor, Label, LayoutChanges, TypeDescriptor, TypeKind, contains_type,
 };
 use catalog::{
-    BoundSql, CatalogError, ColumnDescriptor, CommentKey, IndexDescriptor, ObjectKey, Oid, Result,
+    BoundSql, ColumnDescriptor, CommentKey, IndexDescriptor, ObjectKey, Oid, Result,
     TableDescriptor, ViewColumn, sql_text, temporary,
 };
 use datum::defined::EnumLabel;
 use datum::text::NAME_BYTES_MAX;
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 const ATTRIBUTES_MAX: usize = 1600;
@@ -177,7 +178,7 @@ fn change_type(
 ) -> Result<()> {
     use TypeChange as C;
     let (oid, name) = (ty.oid, ty.name.clone());
-    let is_not = |kind: &str| CatalogError::new("42809", format!("{name} is not {kind}"));
+    let is_not = |kind: &str| SqlError::new("42809", format!("{name} is not {kind}"));
     match (action, &mut ty.kind) {
         (C::Rename(to), _) => {
             expect_free_type_name(change, ty.schema, to)?;
@@ -219,7 +220,7 @@ fn change_labels(
 ) -> Result<()> {
     let position = |labels: &[Label], name: &str| {
         labels.iter().position(|label| label.name == name).ok_or_else(|| {
-            CatalogError::new("22023", format!("\"{name}\" is not an existing enum label"))
+            SqlError::new("22023", format!("\"{name}\" is not an existing enum label"))
         })
     };
     match action {
@@ -232,7 +233,7 @@ fn change_labels(
             check_new_label(labels, name)?;
             if labels.len() >= LABELS_MAX {
                 let message = format!("enums can have at most {LABELS_MAX} labels");
-                return Err(CatalogError::new("54000", message));
+                return Err(SqlError::new("54000", message));
             }
             let at = match beside {
                 Some((other, is_after)) => position(labels, other)? + usize::from(*is_after),
@@ -261,12 +262,12 @@ fn change_attributes(
 ) -> Result<()> {
     let position = |attributes: &[ViewColumn], name: &str| {
         let at = attributes.iter().position(|attribute| attribute.name == name);
-        at.ok_or_else(|| CatalogError::no_column(name, ty))
+        at.ok_or_else(|| SqlError::no_column(name, ty))
     };
     let expect_free = |attributes: &[ViewColumn], name: &str| match position(attributes, name) {
         Ok(_) => {
             let message = format!("column \"{name}\" of relation \"{ty}\" already exists");
-            Err(CatalogError::new("42701", message))
+            Err(SqlError::new("42701", message))
         }
         Err(_) => Ok(()),
     };
@@ -275,7 +276,7 @@ fn change_attributes(
             expect_free(attributes, &new.name)?;
             if attributes.len() >= ATTRIBUTES_MAX {
                 let message = format!("tables can have at most {ATTRIBUTES_MAX} columns");
-                return Err(CatalogError::new("54011", message));
+                return Err(SqlError::new("54011", message));
             }
             refuse_if_indexed_whole(change, oid)?;
             refuse_if_hashed_whole(change, oid)?;
@@ -342,13 +343,13 @@ fn change_domain(
     let position = |checks: &[DomainCheck], name: &str| {
         checks.iter().position(|check| check.name == name).ok_or_else(|| {
             let message = format!("constraint \"{name}\" of domain \"{ty}\" does not exist");
-            CatalogError::new("42704", message)
+            SqlError::new("42704", message)
         })
     };
     let expect_free = |checks: &[DomainCheck], name: &str| match position(checks, name) {
         Ok(_) => {
             let message = format!("constraint \"{name}\" for domain \"{ty}\" already exists");
-            Err(CatalogError::new("42710", message))
+            Err(SqlError::new("42710", message))
         }
         Err(_) => Ok(()),
     };
@@ -477,7 +478,7 @@ pub(crate) fn refuse_if_indexed_whole(change: &CatalogChange, ty: Oid) -> Result
                     .any(|key| contains_type(&key.ty, ty) || reads_whole(&key.sql))
         };
         if let Some(index) = table.indexes.iter().find(uses) {
-            return Err(CatalogError::unsupported(format_args!(
+            return Err(SqlError::unsupported(format_args!(
                 "changing the fields of a type whose whole values index \"{}\" computes with",
                 index.name
             )));
@@ -491,19 +492,19 @@ fn used_by(
     ty: Oid,
     table: &TableDescriptor,
     column: &ColumnDescriptor,
-) -> CatalogError {
+) -> SqlError {
     let name = change.catalog.type_place(change.database, ty).map_or("", |place| place.name);
     let column = format!("column \"{}.{}\"", table.name, column.name);
     let message = match change.catalog.table(ty) {
         Some(_) => format!("cannot alter table \"{name}\" because {column} uses its row type"),
         None => format!("cannot alter type \"{name}\" because {column} uses it"),
     };
-    CatalogError::new("0A000", message)
+    SqlError::new("0A000", message)
 }
 
 pub(crate) fn expect_free_type_name(change: &CatalogChange, schema: Oid, name: &str) -> Result<()> {
     match change.catalog.type_in(schema, name) {
-        Some(_) => Err(CatalogError::new("42710", format!("type \"{name}\" already exists"))),
+        Some(_) => Err(SqlError::new("42710", format!("type \"{name}\" already exists"))),
         None => Ok(()),
     }
 }
@@ -520,11 +521,11 @@ pub(crate) fn remove_type(change: &mut CatalogChange, oid: Oid) {
 
 fn check_new_label(labels: &[Label], name: &str) -> Result<()> {
     if name.len() > NAME_BYTES_MAX {
-        let error = CatalogError::new("42602", format!("invalid enum label \"{name}\""));
-        return Err(error.detail(format!("Labels must be {NAME_BYTES_MAX} bytes or less.")));
+        let error = SqlError::new("42602", format!("invalid enum label \"{name}\""));
+        return Err(error.with_detail(format!("Labels must be {NAME_BYTES_MAX} bytes or less.")));
     }
     match labels.iter().any(|label| label.name == name) {
-        true => Err(CatalogError::new("42710", format!("enum label \"{name}\" already exists"))),
+        true => Err(SqlError::new("42710", format!("enum label \"{name}\" already exists"))),
         false => Ok(()),
     }
 }
@@ -549,7 +550,7 @@ pub(crate) fn refuse_if_hashed_whole(change: &CatalogChange, ty: Oid) -> Result<
             && table.partition_key_parts().iter().any(|part| contains_type(part.ty(table), ty))
     };
     match references::containing(&change.catalog, [ty]).tables().find(|table| hashes(table)) {
-        Some(table) => Err(CatalogError::unsupported(format_args!(
+        Some(table) => Err(SqlError::unsupported(format_args!(
             "adding a field to a type that table \"{}\" is hash-partitioned by",
             table.name
         ))),

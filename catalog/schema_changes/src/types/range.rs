@@ -4,9 +4,10 @@ use crate::CatalogChange;
 use catalog::builtin::btree_classes::has_btree_class;
 use catalog::collation::{self, DEFAULT_COLLATION};
 use catalog::types::{RangeDescriptor, TypeDescriptor, TypeKind, unlinked};
-use catalog::{CatalogError, FIRST_NORMAL_OID, Oid, Result, index_checks};
+use catalog::{FIRST_NORMAL_OID, Oid, Result, index_checks};
 use datum::text::NAME_BYTES_MAX;
 use datum::{Category, ColumnType, SqlType};
+use sql_error::SqlError;
 
 #[derive(Clone, Debug)]
 pub struct NewRange {
@@ -47,13 +48,12 @@ fn check_element(
     element: &ColumnType,
     collation: Option<Oid>,
 ) -> Result<()> {
-    let unsupported =
-        |what: &str| Err(CatalogError::unsupported(format_args!("a range over {what}")));
+    let unsupported = |what: &str| Err(SqlError::unsupported(format_args!("a range over {what}")));
     if element.defined_oid().is_some() {
         return unsupported("a type that is not built in");
     }
     if element.ty.category() == Category::Pseudo {
-        return Err(CatalogError::new("42804", format!("range subtype cannot be {element}")));
+        return Err(SqlError::new("42804", format!("range subtype cannot be {element}")));
     }
     index_checks::check_indexable(element)?;
     let scalar = element.ty.element_type().unwrap_or_else(|| element.ty.clone());
@@ -71,7 +71,7 @@ fn check_element(
     match used {
         Some(DEFAULT_COLLATION) if !is_by_bytes(DEFAULT_COLLATION) => {
             unsupported("text in the database's language collation")
-                .map_err(|own| own.hint("Add collation = \"C\"."))
+                .map_err(|own| own.with_hint("Add collation = \"C\"."))
         }
         Some(oid) if !is_by_bytes(oid) => unsupported("text in this collation"),
         _ => Ok(()),

@@ -5,9 +5,10 @@
 
 pub(crate) mod predefined;
 
-use crate::{CatalogError, ColumnDescriptor, Oid, Result, TableDescriptor};
+use crate::{ColumnDescriptor, Oid, Result, TableDescriptor};
 use datum::{Collator, ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 
 /// Stands for the locale of the database.
 pub const DEFAULT_COLLATION: Oid = 100;
@@ -51,7 +52,7 @@ impl Locale {
     /// # Errors
     /// Those of [`Collator::new`].
     pub fn icu(name: &str) -> Result<Self> {
-        let collator = Collator::new(name).map_err(|e| CatalogError::new(e.sqlstate, e.message))?;
+        let collator = Collator::new(name).map_err(|e| SqlError::new(&e.sqlstate, &e.message))?;
         Ok(Self { icu: Some(name.to_owned()), collator: Some(collator), ..Self::default() })
     }
 
@@ -62,10 +63,10 @@ impl Locale {
     pub fn nondeterministic(self) -> Result<Self> {
         let Some(name) = &self.icu else {
             let message = "nondeterministic collations not supported with this provider";
-            return Err(CatalogError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         };
-        let collator = Collator::nondeterministic(name)
-            .map_err(|e| CatalogError::new(e.sqlstate, e.message))?;
+        let collator =
+            Collator::nondeterministic(name).map_err(|e| SqlError::new(&e.sqlstate, &e.message))?;
         Ok(Self { collator: Some(collator), ..self })
     }
 
@@ -106,8 +107,8 @@ fn libc_collator(name: &str) -> Result<Option<Collator>> {
         _ if let Some(Ok(collator)) = known().filter(|_| is_utf8).map(|_| Collator::new(base)) => {
             Ok(Some(collator))
         }
-        _ => Err(CatalogError::new("22023", format!("could not create locale \"{name}\""))
-            .detail("Names have the form de_DE or de_DE.UTF-8.")),
+        _ => Err(SqlError::new("22023", format!("could not create locale \"{name}\""))
+            .with_detail("Names have the form de_DE or de_DE.UTF-8.")),
     }
 }
 

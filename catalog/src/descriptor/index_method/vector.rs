@@ -1,8 +1,9 @@
 //! What `hnsw` and `ivfflat` accept. The limits are pgvector's, so that a dump loads there again.
 
-use crate::{CatalogError, IndexDescriptor, Result};
+use crate::{IndexDescriptor, Result};
 use datum::{ColumnType, SqlType, VectorType};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::ops::RangeInclusive;
 
 /// The method, the name, the valid values and the default.
@@ -63,7 +64,7 @@ impl IndexDescriptor {
 
 /// The methods of pgvector take only their own options, and no other method takes those.
 pub fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
-    let invalid = |message: String| CatalogError::new("22023", message);
+    let invalid = |message: String| SqlError::new("22023", message);
     for (name, value) in &index.options {
         let valid = match OPTIONS.into_iter().find(|own| own.1 == name) {
             Some((method, _, valid, _)) if method == index.method => valid,
@@ -77,7 +78,7 @@ pub fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
             let detail =
                 format!("Valid values are between \"{}\" and \"{}\".", valid.start(), valid.end());
             return Err(invalid(format!("value {value} out of bounds for option \"{name}\""))
-                .detail(detail));
+                .with_detail(detail));
         }
     }
     if index.vector_option("ef_construction") < index.vector_option("m").map(|m| 2 * m) {
@@ -94,10 +95,10 @@ pub(crate) fn check_dimensions(key: &ColumnType, method: &str) -> Result<()> {
         _ => i32::MAX,
     };
     if key.typmod < 0 {
-        return Err(CatalogError::new("22023", "column does not have dimensions"));
+        return Err(SqlError::new("22023", "column does not have dimensions"));
     }
     if key.typmod > most {
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "54000",
             format!("column cannot have more than {most} dimensions for {method} index"),
         ));

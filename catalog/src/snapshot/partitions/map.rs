@@ -5,10 +5,11 @@
 
 use super::hash_key;
 use crate::descriptor::partition::HashVersion;
-use crate::{Catalog, CatalogError, Oid, Result};
+use crate::{Catalog, Oid, Result};
 use datum::{Datum, SqlType, TextOrder};
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
+use sql_error::SqlError;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -56,10 +57,9 @@ struct RowKey<'a>(&'a [Datum]);
 
 impl PartitionMap {
     pub(super) fn new(catalog: &Catalog, oid: Oid) -> Result<Self> {
-        let table =
-            catalog.table(oid).ok_or_else(|| CatalogError::no_relation(&oid.to_string()))?;
+        let table = catalog.table(oid).ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
         let key = table.partition_key.as_ref().ok_or_else(|| {
-            CatalogError::new("42809", format!("table \"{}\" is not partitioned", table.name))
+            SqlError::new("42809", format!("table \"{}\" is not partitioned", table.name))
         })?;
         let order = KeyOrder {
             types: key.parts.iter().map(|part| part.ty(table).ty.clone()).collect(),

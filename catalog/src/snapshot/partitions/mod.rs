@@ -15,10 +15,10 @@ pub use hash::hash_key;
 pub use map::{PartitionMap, RangePartition};
 
 use crate::{
-    Catalog, CatalogError, ConstraintDescriptor, ForeignKey, IndexDescriptor, Oid, Result,
-    TableDescriptor,
+    Catalog, ConstraintDescriptor, ForeignKey, IndexDescriptor, Oid, Result, TableDescriptor,
 };
 use datum::Datum;
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::schema::PartitionBound;
 
@@ -47,7 +47,7 @@ impl Catalog {
     /// # Errors
     /// XX001 if the table is no partition, or its bound is damaged.
     pub fn partition_bound(&self, partition: &TableDescriptor) -> Result<PartitionBound> {
-        let damaged = || CatalogError::corrupt(format_args!("bound of \"{}\"", partition.name));
+        let damaged = || SqlError::corrupt_catalog(format_args!("bound of \"{}\"", partition.name));
         let link = partition.partition_of.as_ref().ok_or_else(damaged)?;
         let parent = self.table(link.parent).ok_or_else(damaged)?;
         link.bound.try_map(|at, value| {

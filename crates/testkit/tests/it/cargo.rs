@@ -35,7 +35,8 @@ fn cargo_test_gives_each_test_a_process() {
 
 /// The packages that a build of `selection` compiles, each with its features.
 fn packages(selection: &str) -> BTreeSet<String> {
-    let tree = format!("tree --frozen --prefix=none --edges=no-dev --format={{p}}{{f}} {selection}");
+    let tree =
+        format!("tree --frozen --prefix=none --edges=no-dev --format={{p}}{{f}} {selection}");
     let (has_passed, printed) = run(Command::new("cargo").args(tree.split(' ')));
     assert!(has_passed);
     printed.lines().map(|line| line.replace(" (*)", "")).collect()
@@ -43,8 +44,13 @@ fn packages(selection: &str) -> BTreeSet<String> {
 
 #[test]
 fn selecting_a_package_compiles_no_dependency_again() {
+    for (name, (dir, _)) in crates() {
+        let manifest = std::fs::read_to_string(dir.join("Cargo.toml")).unwrap();
+        assert!(manifest.contains("workspace_hack"), "{name} must depend on workspace_hack");
+    }
     let compiled = packages("--workspace");
-    for name in crates().keys() {
+    // The lowest crates above each large library, and the default member.
+    for name in ["datum", "vectorized", "storage", "replication", "shanghai"] {
         let other = &packages(&format!("--package={name}")) - &compiled;
         assert!(other.is_empty(), "{name} needs {other:#?}: run `cargo hakari generate`");
     }

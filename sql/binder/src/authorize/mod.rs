@@ -20,12 +20,13 @@ mod statistics;
 
 use crate::context::BindContext;
 use crate::findings::Requirement;
-use catalog::{Catalog, CatalogError, ColumnId, Oid, Privileges, Rights, Securable};
+use catalog::{Catalog, ColumnId, Oid, Privileges, Rights, Securable};
 use datum::PgVersion;
 use plan::{Plan, UtilityPlan};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
+use syntax::Result;
 use syntax::locks::TableLockMode;
-use syntax::{PlanError, Result};
 
 struct Authorizer<'a> {
     catalog: &'a Catalog,
@@ -46,8 +47,8 @@ pub(crate) fn authorize(
     Authorizer { catalog, database, rights, needed, rules: context.privilege_rules }.plan(plan)
 }
 
-fn denied(message: impl Into<String>) -> PlanError {
-    PlanError::new("42501", message)
+fn denied(message: impl Into<String>) -> SqlError {
+    SqlError::new("42501", message)
 }
 
 impl Authorizer<'_> {
@@ -100,7 +101,7 @@ impl Authorizer<'_> {
                 &columns,
                 self.catalog,
             ) {
-                return Err(CatalogError::permission_denied(
+                return Err(catalog::permission_denied(
                     Securable::Relation(relation),
                     self.catalog,
                 )

@@ -124,7 +124,7 @@ impl Authorizer<'_> {
         ];
         match attributes.into_iter().find(|(_, option, has)| counts(*option) && !has) {
             Some((name, ..)) => Err(denied(format!("permission denied to {action} role"))
-                .detail(format!("Only roles with the {name} attribute may set it."))),
+                .with_detail(format!("Only roles with the {name} attribute may set it."))),
             None => Ok(()),
         }
     }

@@ -1,13 +1,14 @@
 //! Privilege checks for creating, altering and dropping databases, schemas and relations.
 
 use super::{Authorizer, denied};
-use catalog::{CatalogError, Oid, Privileges, Rights, Securable};
+use catalog::{Oid, Privileges, Rights, Securable};
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
 };
 use schema_changes::{
     AutoIncrement, NewColumn, NewForeignKey, NewRange, NewTable, NewTypeKind, TypeChange,
 };
+use sql_error::SqlError;
 use std::collections::HashSet;
 use syntax::Result;
 use syntax::options::ObjectKind;
@@ -349,8 +350,7 @@ impl Authorizer<'_> {
         {
             true => Ok(()),
             false => {
-                Err(CatalogError::permission_denied(Securable::Relation(table.oid), self.catalog)
-                    .into())
+                Err(catalog::permission_denied(Securable::Relation(table.oid), self.catalog).into())
             }
         }
     }

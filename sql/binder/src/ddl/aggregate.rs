@@ -13,11 +13,12 @@ use catalog::routine::{
 use datum::SqlType;
 use expr::{ArgPattern, Resolver};
 use plan::RoutineChange;
+use sql_error::SqlError;
 use syntax::ast::{
     AttributeValue, CreateAggregateStmt, ObjectName, ParameterClause, TypeName, TypeRef,
 };
 use syntax::schema::Volatility;
-use syntax::{PlanError, Result, parallel_named, parse_type_name};
+use syntax::{Result, parallel_named, parse_type_name};
 
 const USED_ATTRIBUTES: [&str; 8] = [
     "basetype",
@@ -111,7 +112,7 @@ fn state_step(
         return Ok(step);
     }
     let state = routine_type_name(binder, &args[0]);
-    Err(PlanError::new("42804", format!("return type of {role} function {name} is not {state}")))
+    Err(SqlError::new("42804", format!("return type of {role} function {name} is not {state}")))
 }
 
 fn final_step(
@@ -137,9 +138,9 @@ fn find_step(binder: &Binder<'_>, name: &ObjectName, args: &[RoutineType]) -> Re
         .min_by_key(|own| own.parameters.iter().zip(&patterns).filter(|(a, b)| a != b).count());
     let signature = signature_text(binder, name, args);
     match best {
-        None => Err(PlanError::new("42883", format!("function {signature} does not exist"))),
+        None => Err(SqlError::new("42883", format!("function {signature} does not exist"))),
         Some(step) if step.returns_set => {
-            Err(PlanError::new("42804", format!("function {signature} returns a set")))
+            Err(SqlError::new("42804", format!("function {signature} returns a set")))
         }
         Some(step) => Ok(step),
     }
@@ -241,7 +242,7 @@ impl Attributes<'_> {
             Some(AttributeValue::Text(text)) => parse_type_name(text),
         };
         name.map(Some)
-            .ok_or_else(|| PlanError::syntax(format!("argument of {attribute} must be a name")))
+            .ok_or_else(|| SqlError::syntax(format!("argument of {attribute} must be a name")))
     }
 
     fn required(&self, attribute: &str) -> Result<TypeName> {

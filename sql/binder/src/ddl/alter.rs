@@ -23,13 +23,14 @@ use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, DdlPlan, Planned,
 };
 use schema_changes::AutoIncrement;
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{
     AlterDatabaseAction, AlterObjectAction, AlterTableAction, AlterTableStmt, ConstraintClauseKind,
     Ident, ObjectName, OptionValue, SequenceOption,
 };
 use syntax::options::ObjectKind;
-use syntax::{PlanError, Result};
 
 /// As in PostgreSQL, the actions of one ALTER TABLE run in this order, and only within a pass as they are written.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -94,19 +95,19 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
                     .iter()
                     .all(|action| matches!(action, AlterTableAction::Owner(_))) =>
         {
-            return Err(PlanError::unsupported("this ALTER TABLE of a materialized view"));
+            return Err(SqlError::unsupported("this ALTER TABLE of a materialized view"));
         }
         Some(Relation::Table(table)) => table.clone(),
         Some(Relation::View(view)) => {
             let [AlterTableAction::Owner(role)] = stmt.actions.as_slice() else {
-                return Err(PlanError::unsupported("this ALTER TABLE of a view"));
+                return Err(SqlError::unsupported("this ALTER TABLE of a view"));
             };
             let action = AlterRelation::Owner(resolve_role(binder, role)?);
             return Ok(ddl(DdlPlan::AlterRelation { relation: view.oid, action }, "ALTER TABLE"));
         }
         Some(Relation::Sequence(sequence)) => {
             let [AlterTableAction::Owner(role)] = stmt.actions.as_slice() else {
-                return Err(PlanError::unsupported("this ALTER TABLE of a sequence"));
+                return Err(SqlError::unsupported("this ALTER TABLE of a sequence"));
             };
             let action = AlterRelation::Owner(resolve_role(binder, role)?);
             return Ok(ddl(
@@ -126,7 +127,7 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
         }
         None => {
             let message = format!("relation \"{}\" does not exist", stmt.name);
-            return Err(PlanError::new("42P01", message));
+            return Err(SqlError::new("42P01", message));
         }
     };
     // Later actions see the columns that earlier ones add.
@@ -242,7 +243,7 @@ fn alter_table_action(
                     column.name,
                     ty.ty.name()
                 );
-                return Err(PlanError::new("42804", message).hint(hint));
+                return Err(SqlError::new("42804", message).with_hint(hint));
             }
             let value = binder.resolver.coerce(value, &ty, CoercionContext::Assignment)?;
             for known in row.iter_mut().filter(|known| known.name == column.name) {
@@ -324,7 +325,7 @@ fn alter_table_action(
         A::Inherit(parent) => AlterTable::Inherit(parent_table(binder, parent)?.oid),
         A::NoInherit(parent) => AlterTable::NoInherit(parent_table(binder, parent)?.oid),
         A::Nothing => return Ok(None),
-        A::Unsupported(feature) => return Err(PlanError::unsupported(feature)),
+        A::Unsupported(feature) => return Err(SqlError::unsupported(feature)),
     }))
 }
 
@@ -355,7 +356,7 @@ fn row_column<'r>(
     row.iter().find(|c| c.name == column.name).ok_or_else(|| {
         let message =
             format!("column \"{}\" of relation \"{}\" does not exist", column.name, table.name);
-        PlanError::new("42703", message)
+        SqlError::new("42703", message)
     })
 }
 
@@ -380,7 +381,7 @@ pub(super) fn alter_object(
         if if_exists {
             return Ok(skip(format!("relation \"{name}\" does not exist, skipping"), tag));
         }
-        return Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist")));
+        return Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist")));
     };
     // ALTER TABLE renames anything, as in PostgreSQL.
     if kind != ObjectKind::Table {
@@ -418,7 +419,7 @@ pub(super) fn alter_schema(
         AlterObjectAction::RenameColumn { .. }
         | AlterObjectAction::SetSchema(_)
         | AlterObjectAction::Options(_) => {
-            return Err(PlanError::unsupported("this ALTER SCHEMA"));
+            return Err(SqlError::unsupported("this ALTER SCHEMA"));
         }
     };
     Ok(ddl(DdlPlan::AlterSchema { schema, action }, "ALTER SCHEMA"))
@@ -445,7 +446,7 @@ pub(super) fn alter_database(
         }
         AlterDatabaseAction::Options(options) => {
             let [(name, value)] = options.as_slice() else {
-                return Err(PlanError::unsupported("several options in ALTER DATABASE"));
+                return Err(SqlError::unsupported("several options in ALTER DATABASE"));
             };
             database_option(binder, name, value)?
         }
@@ -481,14 +482,14 @@ pub(super) fn alter_sequence(
     let sequence = match binder.find_relation(name)? {
         Some(Relation::Sequence(sequence)) => sequence.oid,
         Some(_) => {
-            return Err(PlanError::new("42809", format!("\"{name}\" is not a sequence")));
+            return Err(SqlError::new("42809", format!("\"{name}\" is not a sequence")));
         }
         None if if_exists => {
             let notice = format!("relation \"{name}\" does not exist, skipping");
             return Ok(skip(notice, "ALTER SEQUENCE"));
         }
         None => {
-            return Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist")));
+            return Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist")));
         }
     };
     let change = sequence_change(binder, options)?;
@@ -514,7 +515,7 @@ fn sequence_change(binder: &mut Binder<'_>, options: &[SequenceOption]) -> Resul
             }
             SequenceOption::Restart(at) => change.restart = Some(*at),
             SequenceOption::Name(_) => {
-                return Err(PlanError::new("42601", "SEQUENCE NAME is not allowed here"));
+                return Err(SqlError::new("42601", "SEQUENCE NAME is not allowed here"));
             }
         }
     }

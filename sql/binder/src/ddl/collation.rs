@@ -7,8 +7,9 @@ use crate::state::Binder;
 use catalog::collation::{DEFAULT_COLLATION, Locale};
 use plan::{DdlPlan, Planned};
 use schema_changes::{CollationChange, DropBehavior};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{CollationAction, CollationStmt, Ident, ObjectName};
-use syntax::{PlanError, Result};
 
 const OPTIONS: [&str; 7] =
     ["from", "locale", "lc_collate", "lc_ctype", "provider", "deterministic", "version"];
@@ -59,7 +60,7 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
     let [_, locale, lc_collate, lc_ctype, provider, deterministic, version] =
         values.map(|value| value.map(ObjectName::name));
     let conflict =
-        |detail| Err(PlanError::syntax("conflicting or redundant options").detail(detail));
+        |detail| Err(SqlError::syntax("conflicting or redundant options").with_detail(detail));
     if locale.is_some() && lc_collate.or(lc_ctype).is_some() {
         return conflict("LOCALE cannot be specified together with LC_COLLATE or LC_CTYPE.");
     }
@@ -69,13 +70,13 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
         }
         return match find_collation(binder, from)? {
             own if own.oid == DEFAULT_COLLATION => {
-                Err(PlanError::new("42P17", "collation \"default\" cannot be copied"))
+                Err(SqlError::new("42P17", "collation \"default\" cannot be copied"))
             }
             own => Ok(own.locale.clone()),
         };
     }
     let required =
-        |name: &str| PlanError::new("42P17", format!("parameter \"{name}\" must be specified"));
+        |name: &str| SqlError::new("42P17", format!("parameter \"{name}\" must be specified"));
     let mut locale = match is_icu(provider, "collation")? {
         true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
         false => Locale::libc(
@@ -88,7 +89,7 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
         Some("false" | "off" | "0") => {
             locale = locale.nondeterministic()?;
         }
-        Some(_) => return Err(PlanError::syntax("deterministic requires a Boolean value")),
+        Some(_) => return Err(SqlError::syntax("deterministic requires a Boolean value")),
     }
     if let Some(version) = version.filter(|given| Some(*given) != locale.version()) {
         binder
@@ -124,7 +125,7 @@ pub(super) fn is_icu(provider: Option<&str>, kind: &str) -> Result<bool> {
     match provider {
         Some(name) if name.eq_ignore_ascii_case("icu") => Ok(true),
         Some(name) if !name.eq_ignore_ascii_case("libc") => {
-            Err(PlanError::new("42P17", format!("unrecognized {kind} provider: {name}")))
+            Err(SqlError::new("42P17", format!("unrecognized {kind} provider: {name}")))
         }
         _ => Ok(false),
     }

@@ -8,8 +8,9 @@ use catalog::Oid;
 use catalog::collation::Locale;
 use plan::{DdlPlan, Planned};
 use schema_changes::template;
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Ident, OptionValue, RoleSpec};
-use syntax::{PlanError, Result};
 
 /// The locale of a database that has none of its own.
 const PLAIN_LOCALE: &str = "C.UTF-8";
@@ -43,7 +44,7 @@ pub(super) fn create_database(
                     matches!(e.to_ascii_uppercase().as_str(), "UTF8" | "UTF-8" | "UNICODE" | "6")
                 });
                 if !ok {
-                    return Err(PlanError::unsupported("an encoding other than UTF8"));
+                    return Err(SqlError::unsupported("an encoding other than UTF8"));
                 }
             }
             "template" => template = value.text(),
@@ -109,11 +110,11 @@ fn database_locale(
         (true, name) => {
             let name = name.or(inherited.icu.as_deref());
             let icu = Locale::icu(
-                name.ok_or_else(|| PlanError::new("22023", "ICU locale must be specified"))?,
+                name.ok_or_else(|| SqlError::new("22023", "ICU locale must be specified"))?,
             )?;
             Ok(Some(Locale { lc_collate: libc.lc_collate, lc_ctype: libc.lc_ctype, ..icu }))
         }
-        (false, Some(_)) => Err(PlanError::new(
+        (false, Some(_)) => Err(SqlError::new(
             "42P17",
             "ICU locale cannot be specified unless locale provider is ICU",
         )),
@@ -146,13 +147,13 @@ fn template_with_contents(
         (Some(template), _) if template::has_contents(catalog, template.oid) => template,
         (None, Some(name)) => {
             let message = format!("template database \"{name}\" does not exist");
-            return Err(PlanError::new("3D000", message));
+            return Err(SqlError::new("3D000", message));
         }
         _ => return Ok(None),
     };
     if template.locale.as_ref() != locale {
         let message = "new locale is incompatible with the locale of the template database";
-        return Err(PlanError::new("22023", message).hint(
+        return Err(SqlError::new("22023", message).with_hint(
             "Use the same locale as in the template database, or use template0 as template.",
         ));
     }

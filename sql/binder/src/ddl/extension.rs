@@ -5,8 +5,9 @@ use crate::state::Binder;
 use catalog::Oid;
 use catalog::extension::Extension;
 use plan::{DdlPlan, Plan, Planned, Tag, UtilityPlan};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{ExtensionStmt, Ident};
-use syntax::{PlanError, Result};
 
 const CREATE: &str = "CREATE EXTENSION";
 
@@ -28,7 +29,7 @@ pub(super) fn extension_statement(
             let (mut extensions, mut missing) = (Vec::new(), Vec::new());
             for name in names {
                 if Extension::named(&name.name).is_some_and(|own| own.preinstalled.is_some()) {
-                    return Err(PlanError::unsupported(format!(
+                    return Err(SqlError::unsupported(format!(
                         "dropping the built-in extension \"{}\"",
                         name.name
                     )));
@@ -55,8 +56,8 @@ fn create_extension(
     version: Option<&str>,
 ) -> Result<Planned> {
     let extension = Extension::named(name).ok_or_else(|| {
-        PlanError::unsupported(format!("extension \"{name}\""))
-            .hint("pg_available_extensions lists those that are built in.")
+        SqlError::unsupported(format!("extension \"{name}\""))
+            .with_hint("pg_available_extensions lists those that are built in.")
     })?;
     let (catalog, database) = (binder.context.catalog, binder.context.database);
     if extension.preinstalled.is_some() {
@@ -72,22 +73,22 @@ fn create_extension(
         return if if_not_exists {
             Ok(skip(format!("{message}, skipping"), CREATE))
         } else {
-            Err(PlanError::new("42710", message))
+            Err(SqlError::new("42710", message))
         };
     }
     if let Some(version) = version.filter(|version| *version != extension.version) {
         let message = format!(
             "extension \"{name}\" has no installation script nor update path for version \"{version}\""
         );
-        return Err(PlanError::new("22023", message));
+        return Err(SqlError::new("22023", message));
     }
     let is_missing = |name: &&str| !cascade && catalog.extension_named(database, name).is_none();
     if let Some(required) = extension.requires.filter(is_missing) {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42704",
             format!("required extension \"{required}\" is not installed"),
         )
-        .hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
+        .with_hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
     }
     binder.found.note_since(extension.since);
     let schema = match schema {
@@ -102,7 +103,5 @@ fn create_extension(
 pub(super) fn extension_oid(binder: &Binder<'_>, name: &Ident) -> Result<Oid> {
     let created = binder.context.catalog.extension_named(binder.context.database, &name.name);
     let oid = created.map(|own| own.oid).or_else(|| Extension::named(&name.name)?.preinstalled);
-    oid.ok_or_else(|| {
-        PlanError::new("42704", format!("extension \"{}\" does not exist", name.name))
-    })
+    oid.ok_or_else(|| SqlError::new("42704", format!("extension \"{}\" does not exist", name.name)))
 }

@@ -9,9 +9,10 @@ use catalog::acl::PUBLIC;
 use catalog::{Privileges, Relation, Securable};
 use plan::{DdlPlan, Planned};
 use schema_changes::Grant;
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
 use syntax::schema::SecurableKind;
-use syntax::{PlanError, Result};
 
 /// An object with its privileges; `None` is ALL.
 type Target = (Securable, Option<Privileges>);
@@ -20,7 +21,7 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
     if let Some(grantor) = &stmt.grantor
         && resolve_role(binder, grantor)? != binder.context.rights.role()
     {
-        return Err(PlanError::new("0A000", "grantor must be current user"));
+        return Err(SqlError::new("0A000", "grantor must be current user"));
     }
     let grantee = |role: &RoleSpec| {
         if *role == RoleSpec::Public { Ok(PUBLIC) } else { resolve_role(binder, role) }
@@ -38,7 +39,7 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
             return default_privileges(binder, grant, items, *kind, roles, schemas);
         }
         GrantOn::Other(what) => {
-            return Err(PlanError::unsupported(format!("privileges on {what}")));
+            return Err(SqlError::unsupported(format!("privileges on {what}")));
         }
         GrantOn::Databases(names) => {
             let wanted = of_whole_objects(items, SecurableKind::Database)?;
@@ -102,10 +103,10 @@ fn default_privileges(
     schemas: &[Ident],
 ) -> Result<Planned> {
     if items.iter().any(|item| !item.columns.is_empty()) {
-        return Err(PlanError::new("0LP01", "default privileges cannot be set for columns"));
+        return Err(SqlError::new("0LP01", "default privileges cannot be set for columns"));
     }
     if kind == SecurableKind::Schema && !schemas.is_empty() {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "0LP01",
             "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
         ));
@@ -158,7 +159,7 @@ fn sequence_targets(relations: &[Relation<'_>], items: &[PrivilegeItem]) -> Resu
     let wanted = of_whole_objects(items, SecurableKind::Sequence)?;
     let target = |relation: &Relation<'_>| match relation {
         Relation::Sequence(sequence) => Ok((Securable::Relation(sequence.oid), wanted)),
-        other => Err(PlanError::new("42809", format!("\"{}\" is not a sequence", other.name()))),
+        other => Err(SqlError::new("42809", format!("\"{}\" is not a sequence", other.name()))),
     };
     relations.iter().map(target).collect()
 }
@@ -177,10 +178,7 @@ fn table_targets(
         let items = of_relation.iter().copied();
         match relation {
             Relation::Index(..) => {
-                return Err(PlanError::new(
-                    "42809",
-                    format!("\"{}\" is an index", relation.name()),
-                ));
+                return Err(SqlError::new("42809", format!("\"{}\" is an index", relation.name())));
             }
             _ if of_relation.is_empty() => {}
             Relation::Sequence(_) => {
@@ -208,8 +206,8 @@ fn table_targets(
             let wanted = privileges([*item], Privileges::all_on(SecurableKind::Column), "column")?;
             for name in &item.columns {
                 let found = columns.iter().find(|(_, own)| *own == name.name);
-                let (id, _) = found
-                    .ok_or_else(|| catalog::CatalogError::no_column(&name.name, relation.name()))?;
+                let (id, _) =
+                    found.ok_or_else(|| SqlError::no_column(&name.name, relation.name()))?;
                 targets.push((Securable::Column(relation.oid(), *id), wanted));
             }
         }
@@ -219,7 +217,7 @@ fn table_targets(
 
 fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Option<Privileges>> {
     if items.iter().any(|item| !item.columns.is_empty()) {
-        return Err(PlanError::new("0LP01", "column privileges are only valid for relations"));
+        return Err(SqlError::new("0LP01", "column privileges are only valid for relations"));
     }
     privileges(items, Privileges::grantable_on(kind), kind.word())
 }
@@ -236,12 +234,12 @@ fn privileges<'i>(
             None if name == "all" => return Ok(None),
 
             None => {
-                return Err(PlanError::syntax(format!("unrecognized privilege type \"{name}\"")));
+                return Err(SqlError::syntax(format!("unrecognized privilege type \"{name}\"")));
             }
             Some(privilege) if valid.contains(privilege) => wanted |= privilege,
             Some(_) => {
                 let message = format!("invalid privilege type {} for {kind}", name.to_uppercase());
-                return Err(PlanError::new("0LP01", message));
+                return Err(SqlError::new("0LP01", message));
             }
         }
     }

@@ -17,11 +17,12 @@ use datum::SqlType;
 use expr::Volatility;
 use plan::{Collation, DdlPlan, Planned};
 use schema_changes::{NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
     StoredText,
 };
-use syntax::{PlanError, Result};
 
 pub(super) fn create_index(binder: &mut Binder<'_>, stmt: &CreateIndexStmt) -> Result<Planned> {
     let table = match binder.relation(&stmt.table)? {
@@ -31,7 +32,7 @@ pub(super) fn create_index(binder: &mut Binder<'_>, stmt: &CreateIndexStmt) -> R
     if stmt.concurrently && table.is_partitioned() {
         let message =
             format!("cannot create index on partitioned table \"{}\" concurrently", table.name);
-        return Err(PlanError::new("0A000", message));
+        return Err(SqlError::new("0A000", message));
     }
     let row = row_of(&table);
     if let Some(filter) = &stmt.filter
@@ -40,7 +41,7 @@ pub(super) fn create_index(binder: &mut Binder<'_>, stmt: &CreateIndexStmt) -> R
         let (_, read) = over_row(binder, filter, &table.name, &row, Clause::IndexPredicate)?;
         if table.columns.iter().any(|own| own.is_virtual() && read.contains(&own.name)) {
             let message = "indexes on virtual generated columns are not supported";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         }
     }
     let index = NewIndex {
@@ -82,7 +83,7 @@ pub(super) fn new_exclusion(
         let found = [O::Equal, O::NotEqual, O::Overlaps, O::Adjacent]
             .into_iter()
             .find(|own| own.sql() == symbol);
-        found.ok_or_else(|| PlanError::unsupported(format!("operator {symbol} in EXCLUDE")))
+        found.ok_or_else(|| SqlError::unsupported(format!("operator {symbol} in EXCLUDE")))
     };
     Ok(NewExclusion {
         index: NewIndex {
@@ -111,10 +112,10 @@ pub(super) fn temporal_key(
             "column \"{}\" in WITHOUT OVERLAPS is not a range or multirange type",
             own.name
         );
-        return Err(PlanError::new("42804", message));
+        return Err(SqlError::new("42804", message));
     }
     if key.columns.len() < 2 {
-        return Err(PlanError::syntax(
+        return Err(SqlError::syntax(
             "constraint using WITHOUT OVERLAPS needs at least two columns",
         ));
     }
@@ -150,7 +151,7 @@ fn new_index<'e>(
         keys.map(|key| index_key(binder, key, (table, row), method, Clause::IndexPredicate));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     if let Some(name) = include.iter().find(|name| row.iter().all(|own| own.name != name.name)) {
-        return Err(PlanError::new("42703", format!("column \"{}\" does not exist", name.name)));
+        return Err(SqlError::new("42703", format!("column \"{}\" does not exist", name.name)));
     }
     let predicate = filter.map(|text| over_row(binder, text, table, row, Clause::IndexPredicate));
     Ok(NewIndex {
@@ -183,9 +184,8 @@ pub(super) fn index_key(
     let (ty, collation) = match &ast.kind {
         ExprKind::Column(parts) if parts.len() == 1 => {
             key.name.clone_from(&parts[0].name);
-            let missing = || {
-                PlanError::new("42703", format!("column \"{}\"{place} does not exist", key.name))
-            };
+            let missing =
+                || SqlError::new("42703", format!("column \"{}\"{place} does not exist", key.name));
             let column = row.iter().find(|own| own.name == key.name).ok_or_else(missing)?;
             (column.ty.ty.clone(), column.collation.clone())
         }
@@ -193,7 +193,7 @@ pub(super) fn index_key(
             let ((bound, collation), notes) =
                 binder.noting(|b| collated(b, |b| row_expr(b, ast, table, row, clause)))?;
             if bound.volatility() != Volatility::Immutable {
-                return Err(PlanError::new(
+                return Err(SqlError::new(
                     "42P17",
                     format!("functions in {what} expression must be marked IMMUTABLE"),
                 ));
@@ -218,8 +218,8 @@ pub(super) fn index_key(
         .then(|| collation.oid().unwrap_or(DEFAULT_COLLATION));
     let Some(oid) = declared_collation(binder, declared, &ty.clone().into())?.or(own) else {
         let message = "could not determine which collation to use for index expression";
-        return Err(PlanError::new("42P22", message)
-            .hint("Use the COLLATE clause to set the collation explicitly."));
+        return Err(SqlError::new("42P22", message)
+            .with_hint("Use the COLLATE clause to set the collation explicitly."));
     };
     key.collation = Some((oid, Some(oid) != own));
     // The catalog checks the operator classes of the other methods.
@@ -238,12 +238,12 @@ fn check_operator_class(class: &ObjectName, method: &str, ty: &SqlType) -> Resul
         Some(true) => Ok(()),
         Some(false) => {
             let message = format!("operator class \"{class}\" does not accept data type {ty}");
-            Err(PlanError::new("42804", message))
+            Err(SqlError::new("42804", message))
         }
         None => {
             let message =
                 format!("operator class \"{class}\" does not exist for access method \"{method}\"");
-            Err(PlanError::new("42704", message))
+            Err(SqlError::new("42704", message))
         }
     }
 }

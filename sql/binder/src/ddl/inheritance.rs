@@ -4,9 +4,10 @@ use crate::query::scalar::row_expr::{NamedType, row_of};
 use crate::state::Binder;
 use catalog::{Relation, TableDescriptor};
 use schema_changes::NewTable;
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{CreateTableStmt, ObjectName};
-use syntax::{PlanError, Result};
 
 /// Adds the parents to `table`, and their columns to `row`. Returns the names of the generated ones.
 pub(super) fn inherit(
@@ -17,7 +18,7 @@ pub(super) fn inherit(
 ) -> Result<Vec<String>> {
     if stmt.partition_by.is_some() && !stmt.inherits.is_empty() {
         let message = "cannot create partitioned table as inheritance child";
-        return Err(PlanError::new("42P17", message));
+        return Err(SqlError::new("42P17", message));
     }
     let mut generated = Vec::new();
     for name in &stmt.inherits {
@@ -38,11 +39,11 @@ pub(super) fn parent_table(
 ) -> Result<Arc<TableDescriptor>> {
     match binder.relation(name)? {
         Relation::Table(table) => Ok(table.clone()),
-        Relation::Virtual(_) => Err(PlanError::unsupported("inheriting from a system table")),
+        Relation::Virtual(_) => Err(SqlError::unsupported("inheriting from a system table")),
         other => {
             let message =
                 format!("inherited relation \"{}\" is not a table or foreign table", other.name());
-            Err(PlanError::new("42809", message))
+            Err(SqlError::new("42809", message))
         }
     }
 }

@@ -6,8 +6,9 @@ use schema_changes::{
     AutoIncrement, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint,
     NewTable, SequenceOptions,
 };
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::ObjectName;
-use syntax::{PlanError, Result};
 
 pub(super) fn like_source(
     binder: &Binder<'_>,
@@ -23,7 +24,7 @@ pub(super) fn like_source(
             )?;
             Ok(table.clone())
         }
-        _ => Err(PlanError::unsupported("LIKE of something that is not a table")
+        _ => Err(SqlError::unsupported("LIKE of something that is not a table")
             .at(binder.at(name.pos()))),
     }
 }

@@ -45,13 +45,14 @@ use publication::{publication_oid, publication_statement};
 use role::{resolve_role, role_statement};
 use routine::{existing_routine, routine_statement};
 use schema_changes::{NewSequence, NewView, SequenceOptions};
+use sql_error::SqlError;
 use statistics::statistics_statement;
+use syntax::Result;
 use syntax::ast::{
     CommentOn, CreateSequenceStmt, Ident, ObjectName, RoleSpec, SequenceOption, Stmt, TableRef,
     TypeName,
 };
 use syntax::options::ObjectKind;
-use syntax::{PlanError, Result};
 use table::{create_table, create_table_as, identity_options};
 use trigger::{existing_trigger, trigger_statement};
 use types::{defined_type, type_statement};
@@ -86,7 +87,7 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
             let becomes_temporary = !is_temporary(view.schema)
                 && view.dependencies.iter().any(|used| is_temporary(used.relation));
             if becomes_temporary && name.schema().is_some() {
-                return Err(PlanError::temporary_in_permanent_schema());
+                return Err(SqlError::temporary_in_permanent_schema());
             }
             let schema = if becomes_temporary { TEMPORARY_SCHEMA } else { view.schema };
             let view = NewView { schema, options: *options, or_replace: *or_replace, ..view };
@@ -129,7 +130,7 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
             Ok(ddl(DdlPlan::Comment { target, text: text.clone() }, "COMMENT"))
         }
         Stmt::Skip { notice, tag } => Ok(skip(notice.clone(), tag)),
-        Stmt::Unsupported(feature) => Err(PlanError::unsupported(feature)),
+        Stmt::Unsupported(feature) => Err(SqlError::unsupported(feature)),
         other => role_statement(binder, other),
     }
 }
@@ -137,7 +138,7 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
 fn truncated(binder: &mut Binder<'_>, TableRef { name, only }: &TableRef) -> Result<Oid> {
     let table = target_table(binder, name)?;
     if *only && table.is_partitioned() {
-        return Err(PlanError::new("42809", "cannot truncate only a partitioned table"));
+        return Err(SqlError::new("42809", "cannot truncate only a partitioned table"));
     }
     Ok(table.oid)
 }
@@ -146,9 +147,9 @@ fn truncated(binder: &mut Binder<'_>, TableRef { name, only }: &TableRef) -> Res
 
 fn database_oid(binder: &Binder<'_>, name: &Ident) -> Result<Oid> {
     let found = binder.context.catalog.database_named(&name.name);
-    found.map(|d| d.oid).ok_or_else(|| {
-        PlanError::new("3D000", format!("database \"{}\" does not exist", name.name))
-    })
+    found
+        .map(|d| d.oid)
+        .ok_or_else(|| SqlError::new("3D000", format!("database \"{}\" does not exist", name.name)))
 }
 
 fn create_schema(
@@ -167,8 +168,8 @@ fn create_schema(
     };
     if name.starts_with("pg_") {
         let message = format!("unacceptable schema name \"{name}\"");
-        return Err(PlanError::new("42939", message)
-            .detail("The prefix \"pg_\" is reserved for system schemas."));
+        return Err(SqlError::new("42939", message)
+            .with_detail("The prefix \"pg_\" is reserved for system schemas."));
     }
     let mut elements = elements.to_vec();
     for element in &elements {
@@ -179,7 +180,7 @@ fn create_schema(
             let message = format!(
                 "CREATE specifies a schema ({other}) different from the one being created ({name})"
             );
-            return Err(PlanError::new("42P15", message));
+            return Err(SqlError::new("42P15", message));
         }
     }
     // PostgreSQL allows no other kinds. With one of them, the elements run as they are written.
@@ -210,7 +211,7 @@ fn create_sequence(binder: &mut Binder<'_>, stmt: &CreateSequenceStmt) -> Result
             }
             SequenceOption::OwnedBy(None) => sequence.owned_by = None,
             SequenceOption::Name(_) => {
-                return Err(PlanError::new("42601", "SEQUENCE NAME is not allowed here"));
+                return Err(SqlError::new("42601", "SEQUENCE NAME is not allowed here"));
             }
             other => rest.push(other.clone()),
         }
@@ -223,15 +224,15 @@ fn create_sequence(binder: &mut Binder<'_>, stmt: &CreateSequenceStmt) -> Result
 fn sequence_type(binder: &Binder<'_>, ty: &TypeName) -> Result<SqlType> {
     match bind_type(binder, ty)?.ty {
         ty @ (SqlType::Int2 | SqlType::Int4 | SqlType::Int8) => Ok(ty),
-        _ => Err(PlanError::new("22023", "sequence type must be smallint, integer, or bigint")),
+        _ => Err(SqlError::new("22023", "sequence type must be smallint, integer, or bigint")),
     }
 }
 
 /// `table.column` of OWNED BY.
 fn owner_column(binder: &mut Binder<'_>, name: &ObjectName) -> Result<(Oid, String)> {
     let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty()) else {
-        return Err(PlanError::new("42601", "invalid OWNED BY option")
-            .hint("Specify OWNED BY table.column or OWNED BY NONE."));
+        return Err(SqlError::new("42601", "invalid OWNED BY option")
+            .with_hint("Specify OWNED BY table.column or OWNED BY NONE."));
     };
     let table = target_table(binder, &ObjectName { parts: table.to_vec() })?;
     target_column(binder, &table, column)?;
@@ -270,7 +271,7 @@ fn bind_drop(
                     ObjectKind::Index => "42704",
                     _ => "42P01",
                 };
-                return Err(PlanError::new(sqlstate, format!("{word} \"{name}\" does not exist")));
+                return Err(SqlError::new(sqlstate, format!("{word} \"{name}\" does not exist")));
             }
         }
     }
@@ -280,7 +281,7 @@ fn bind_drop(
         && table.is_partitioned()
     {
         let message = format!("cannot drop partitioned index \"{}\" concurrently", index.name);
-        return Err(PlanError::new("0A000", message));
+        return Err(SqlError::new("0A000", message));
     }
     Ok(ddl(DdlPlan::Drop { kind, objects, missing, cascade, concurrently }, tag))
 }
@@ -303,7 +304,7 @@ fn droppable(
     let right = relation.kind();
     let article = if right == "index" { "an" } else { "a" };
     let hint = format!("Use DROP {} to remove {article} {right}.", right.to_uppercase());
-    Err(PlanError::new("42809", message).hint(hint))
+    Err(SqlError::new("42809", message).with_hint(hint))
 }
 
 // ---- COMMENT ----
@@ -323,15 +324,14 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
         CommentOn::Column(name) => {
             let Some((column, table)) = name.parts.split_last().filter(|(_, t)| !t.is_empty())
             else {
-                return Err(PlanError::new("42601", "column name must be qualified"));
+                return Err(SqlError::new("42601", "column name must be qualified"));
             };
             let table = ObjectName { parts: table.to_vec() };
             let composite = find_row_type(binder, &table)?
                 .and_then(|ty| binder.context.catalog.defined_type(ty.oid()));
             if let Some(ty) = composite.filter(|ty| !ty.attributes().is_empty()) {
                 let at = ty.attributes().iter().position(|own| own.name == column.name);
-                let at =
-                    at.ok_or_else(|| catalog::CatalogError::no_column(&column.name, &ty.name))?;
+                let at = at.ok_or_else(|| SqlError::no_column(&column.name, &ty.name))?;
                 return Ok(CommentTarget::Column { relation: ty.oid, attnum: at as i16 + 1 });
             }
             let relation = binder.relation(&table)?;
@@ -346,7 +346,7 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
             let Some(attnum) = attnum else {
                 let message =
                     format!("column \"{}\" of relation \"{table}\" does not exist", column.name);
-                return Err(PlanError::new("42703", message));
+                return Err(SqlError::new("42703", message));
             };
             CommentTarget::Column { relation: relation.oid(), attnum }
         }
@@ -359,7 +359,7 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
                         "constraint \"{}\" for table \"{}\" does not exist",
                         name.name, table.name
                     );
-                    return Err(PlanError::new("42704", message));
+                    return Err(SqlError::new("42704", message));
                 }
             }
         }
@@ -375,7 +375,7 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
                 format!("constraint \"{}\" for domain {domain} does not exist", name.name);
             let check = checks
                 .find(|check| check.name == name.name)
-                .ok_or_else(|| PlanError::new("42704", message))?;
+                .ok_or_else(|| SqlError::new("42704", message))?;
             CommentTarget::Constraint(check.oid)
         }
         CommentOn::Collation(name) => CommentTarget::Collation(find_collation(binder, name)?.oid),
@@ -387,7 +387,7 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
         CommentOn::Trigger(on) => existing_trigger(binder, on)?,
         CommentOn::Policy(on) => existing_policy(binder, on)?,
         CommentOn::Other(what) => {
-            return Err(PlanError::unsupported(format!("COMMENT ON {what}")));
+            return Err(SqlError::unsupported(format!("COMMENT ON {what}")));
         }
     })
 }
@@ -399,10 +399,7 @@ fn expect_kind(relation: &Relation<'_>, kind: ObjectKind) -> Result<()> {
         return Ok(());
     }
     let article = if kind == ObjectKind::Index { "an" } else { "a" };
-    Err(PlanError::new(
-        "42809",
-        format!("\"{}\" is not {article} {}", relation.name(), kind.word()),
-    ))
+    Err(SqlError::new("42809", format!("\"{}\" is not {article} {}", relation.name(), kind.word())))
 }
 
 /// When an element of CREATE SCHEMA runs, so that it may name a later one; and the schema that it names.

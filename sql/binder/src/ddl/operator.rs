@@ -15,12 +15,13 @@ use catalog::{Oid, RoutineBody, SystemSchema};
 use datum::{Category, SqlType};
 use expr::{ArgPattern, CoercionContext, FunctionKind, Resolver};
 use plan::RoutineChange;
+use sql_error::SqlError;
 use syntax::ast::{
     AttributeValue, CreateCastStmt, CreateOperatorStmt, ObjectName, RoutineClass, RoutineRef,
     TypeName, TypeRef,
 };
 use syntax::schema::{CastContext, ParameterMode, Volatility};
-use syntax::{PlanError, Result, parse_type_name};
+use syntax::{Result, parse_type_name};
 
 const ATTRIBUTES: [&str; 10] = [
     "commutator",
@@ -91,7 +92,7 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         own.filter(|own| !matches!(own, SqlType::Record | SqlType::Void | SqlType::Unknown))
             .ok_or_else(|| {
                 let name = routine_type_name(binder, ty);
-                PlanError::new("42809", format!("{side} data type {name} is a pseudo-type"))
+                SqlError::new("42809", format!("{side} data type {name} is a pseudo-type"))
             })
     };
     let (from, to) = (concrete(&source, "source")?, concrete(&target, "target")?);
@@ -101,17 +102,17 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         .map(|own| cast_function(binder, own, &source, &target))
         .transpose()?;
     if from.oid() == to.oid() {
-        return Err(PlanError::new("42P17", "source data type and target data type are the same"));
+        return Err(SqlError::new("42P17", "source data type and target data type are the same"));
     }
     let (catalog, database) = (binder.context.catalog, binder.context.database);
     if from.is_array() && to.is_array() {
-        return Err(PlanError::unsupported("a cast between two array types"));
+        return Err(SqlError::unsupported("a cast between two array types"));
     }
     if expr::cast::declared(&from, &to).is_some()
         || catalog.cast_between(database, from.oid(), to.oid()).is_some()
     {
         let (from, to) = (routine_type_name(binder, &source), routine_type_name(binder, &target));
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42710",
             format!("cast from type {from} to type {to} already exists"),
         ));
@@ -121,7 +122,7 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         && stmt.context != CastContext::Explicit
         && binder.resolver.can_coerce(&from, &to, CoercionContext::Assignment)
     {
-        return Err(PlanError::unsupported(
+        return Err(SqlError::unsupported(
             "an automatic cast WITH FUNCTION that replaces a built-in assignment",
         ));
     }
@@ -134,7 +135,7 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         && !is_plain_text
         && (prints_otherwise || from.category() == Category::String)
     {
-        return Err(PlanError::unsupported(format!("a cast WITH INOUT from type {}", from.name())));
+        return Err(SqlError::unsupported(format!("a cast WITH INOUT from type {}", from.name())));
     }
     let target_name = target.name(catalog, Names::qualifying(database));
     let mut name =
@@ -162,11 +163,11 @@ pub(super) fn find_operator_or_cast<'a>(
         if pair.is_some_and(|(from, to)| {
             !from.ty.is_array() && expr::cast::declared(&from.ty, &to.ty).is_some()
         }) {
-            return Err(PlanError::unsupported("changing a built-in cast"));
+            return Err(SqlError::unsupported("changing a built-in cast"));
         }
         let found = catalog.cast_between(database, source.oid(), target.oid());
         return found.map(|own| &**own).ok_or_else(|| {
-            PlanError::new(
+            SqlError::new(
                 "42704",
                 format!("cast from type {} to type {} does not exist", words[0], words[1]),
             )
@@ -184,10 +185,10 @@ pub(super) fn find_operator_or_cast<'a>(
             .iter()
             .any(|own| own.args == patterns && !own.since.is_late())
     {
-        return Err(PlanError::unsupported("changing a built-in operator"));
+        return Err(SqlError::unsupported("changing a built-in operator"));
     }
     words.insert(types.len().saturating_sub(1), wanted.name.to_string());
-    Err(PlanError::new("42883", format!("operator does not exist: {}", words.join(" "))))
+    Err(SqlError::new("42883", format!("operator does not exist: {}", words.join(" "))))
 }
 
 /// Calls are resolved by base types, so an operator or a cast for a domain would apply to all values of its base.
@@ -197,7 +198,7 @@ fn operand_type(binder: &Binder<'_>, name: TypeName, what: &str) -> Result<Routi
     }
     let ty = routine_type(binder, &TypeRef::Named(name))?;
     if ty.concrete().is_some_and(|own| own.domain.is_some()) {
-        return Err(PlanError::unsupported(format!("{what} for a domain")));
+        return Err(SqlError::unsupported(format!("{what} for a domain")));
     }
     Ok(ty)
 }
@@ -215,8 +216,7 @@ fn implementing_function(
     let oids = Vec::from_iter(types.iter().map(RoutineType::oid));
     let defined = routines_named(binder, name)?.into_iter().find(|own| own.input_oids() == oids);
     let signature = signature_text(binder, name, types);
-    let unfit =
-        || PlanError::unsupported(format!("function {signature} for an operator or a cast"));
+    let unfit = || SqlError::unsupported(format!("function {signature} for an operator or a cast"));
     let is_hidden = match built_in.zip(defined) {
         Some((own, routine)) => routine_hides_built_in(
             binder,
@@ -249,7 +249,7 @@ fn implementing_function(
         }
         Some(_) => Err(unfit()),
         None if may_be_built_in && is_operator_function(name.name()) => Err(unfit()),
-        None => Err(PlanError::new("42883", format!("function {signature} does not exist"))),
+        None => Err(SqlError::new("42883", format!("function {signature} does not exist"))),
     }
 }
 
@@ -268,7 +268,7 @@ fn cast_function(
         None => existing_routine(binder, wanted)?.inputs().map(|own| own.ty.clone()).collect(),
     };
     let (function, returns) = implementing_function(binder, &wanted.name, &types)?;
-    let unfit = |message: &str| Err(PlanError::new("42P17", message));
+    let unfit = |message: &str| Err(SqlError::new("42P17", message));
     let is_text =
         |ty: &RoutineType| [SqlType::Text.oid(), SqlType::Varchar.oid()].contains(&ty.oid());
     let is_same =
@@ -276,7 +276,7 @@ fn cast_function(
     match types.as_slice() {
         [] | [_, _, _, _, ..] => unfit("cast function must take one to three arguments"),
         [first, ..] if first.is_polymorphic() => {
-            Err(PlanError::unsupported("a polymorphic cast function"))
+            Err(SqlError::unsupported("a polymorphic cast function"))
         }
         [first, ..] if !is_same(first, source) => unfit(
             "argument of cast function must match or be binary-coercible from source data type",
@@ -285,7 +285,7 @@ fn cast_function(
             "return data type of cast function must match or be binary-coercible to target data type",
         ),
         [_] => Ok(function),
-        _ => Err(PlanError::unsupported("a cast function that takes a type modifier")),
+        _ => Err(SqlError::unsupported("a cast function that takes a type modifier")),
     }
 }
 
@@ -307,7 +307,7 @@ fn creation(
     });
     let types = routine.types().filter_map(|ty| ty.defined_oid());
     if types.chain(routine.routines_used()).chain([schema]).any(is_temporary) {
-        return Err(PlanError::unsupported(
+        return Err(SqlError::unsupported(
             "an operator or a cast with a temporary schema, type or function",
         ));
     }
@@ -341,14 +341,14 @@ impl Attributes<'_> {
             Some(AttributeValue::Text(text)) => parse_type_name(text),
         };
         name.map(Some)
-            .ok_or_else(|| PlanError::syntax(format!("argument of {attribute} must be a name")))
+            .ok_or_else(|| SqlError::syntax(format!("argument of {attribute} must be a name")))
     }
 
     fn symbol(&self, attribute: &str) -> Result<Option<String>> {
         let Some(AttributeValue::Text(symbol)) = self.attribute(attribute) else { return Ok(None) };
         let fits = (1..=datum::text::NAME_BYTES_MAX).contains(&symbol.len());
         if !fits || !symbol.chars().all(|c| SYMBOL_CHARACTERS.contains(c)) {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "42602",
                 format!("\"{symbol}\" is not a valid operator name"),
             ));
@@ -365,7 +365,7 @@ impl Attributes<'_> {
             || !name.ends_with("sel")
             || name.ends_with("joinsel") != (attribute == "join")
         {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "42883",
                 format!("estimator function {} does not exist", given.name),
             ));

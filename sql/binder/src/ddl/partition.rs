@@ -12,10 +12,11 @@ use catalog::partition::{KeyPart, KeySource};
 use expr::{CoercionContext, Expr};
 use plan::{DdlPlan, NewConstraint, Planned};
 use schema_changes::{NewPartitionKey, NewTable};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{ColumnConstraint, Expr as Ast, ExprKind, Ident, IndexElement, ObjectName};
 use syntax::options::ObjectKind;
 use syntax::schema::{PartitionBound, PartitionStrategy};
-use syntax::{PlanError, Result};
 
 pub(super) fn new_partition_key(
     binder: &mut Binder<'_>,
@@ -27,10 +28,10 @@ pub(super) fn new_partition_key(
     for element in elements {
         let part = index_key(binder, element, (table, row), "btree", Clause::PartitionKey)?;
         if part.expression.as_ref().is_some_and(|(.., columns)| columns.is_empty()) {
-            return Err(PlanError::new("42P17", "cannot use constant expression as partition key"));
+            return Err(SqlError::new("42P17", "cannot use constant expression as partition key"));
         }
         if part.operator_class.is_some() {
-            return Err(PlanError::unsupported("an operator class in a partition key"));
+            return Err(SqlError::unsupported("an operator class in a partition key"));
         }
         parts.push(part);
     }
@@ -47,7 +48,7 @@ pub(super) fn column_options(
 ) -> Result<Vec<NewConstraint>> {
     let column = table.columns.iter_mut().find(|own| own.name == name.name);
     let column = column.ok_or_else(|| {
-        PlanError::new("42703", format!("column \"{}\" does not exist", name.name))
+        SqlError::new("42703", format!("column \"{}\" does not exist", name.name))
     })?;
     let mut constraints = Vec::new();
     for option in options {
@@ -66,13 +67,13 @@ pub(super) fn column_options(
                 constraints.push(new_constraint(binder, clause, table_name, &table.name, row)?)
             }
             ColumnConstraint::Identity { .. } => {
-                return Err(PlanError::new(
+                return Err(SqlError::new(
                     "0A000",
                     "identity columns are not supported on partitions",
                 ));
             }
             ColumnConstraint::Generated { .. } => {
-                return Err(PlanError::new(
+                return Err(SqlError::new(
                     "0A000",
                     "generated columns are not supported on partitions",
                 ));
@@ -89,7 +90,7 @@ pub(super) fn new_bound(
     parent: &TableDescriptor,
 ) -> Result<PartitionBound<Expr>> {
     let Some(key) = &parent.partition_key else {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42P17",
             format!("table \"{}\" is not partitioned", parent.name),
         ));
@@ -146,8 +147,8 @@ fn bound_value(
     Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
 }
 
-pub(super) fn no_inherit_on_partitioned(table: &str) -> PlanError {
-    PlanError::new(
+pub(super) fn no_inherit_on_partitioned(table: &str) -> SqlError {
+    SqlError::new(
         "42P16",
         format!("cannot add NO INHERIT constraint to partitioned table \"{table}\""),
     )

@@ -15,8 +15,9 @@ use catalog::definitions::{Context, Definition};
 use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::{Oid, TableDescriptor};
 use plan::{CommentTarget, DdlPlan, Planned, PolicyChange};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{NameOnTable, PolicyAction, RoleSpec, StoredText};
-use syntax::{PlanError, Result};
 
 pub(super) fn policy_statement(
     binder: &mut Binder<'_>,
@@ -61,7 +62,7 @@ pub(super) fn policy_statement(
         PolicyAction::Rename(to) if to.name == name => {
             existing_policy(binder, on)?;
             let message = format!("policy \"{name}\" for table \"{}\" already exists", table.name);
-            return Err(PlanError::new("42710", message));
+            return Err(SqlError::new("42710", message));
         }
         PolicyAction::Rename(to) => {
             (PolicyChange::Rename { from: name, to: to.name.clone() }, "ALTER POLICY")
@@ -104,7 +105,8 @@ fn policy_expression(
     let sql = stored_form(binder, Tree::Policy(&text.expr, table.oid), &notes)?;
     // The stored form fails to bind if it nests too deeply.
     let definition = Definition { sql: &sql, context: Context::Policy(table) };
-    check_definition(binder.context.catalog, binder.context.database, definition)
-        .map_err(|error| PlanError::unsupported("this policy expression").detail(error.message))?;
+    check_definition(binder.context.catalog, binder.context.database, definition).map_err(
+        |error| SqlError::unsupported("this policy expression").with_detail(error.message),
+    )?;
     Ok(Some(PolicyExpression { sql, dependencies: dependencies(binder) }))
 }

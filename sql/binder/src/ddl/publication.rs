@@ -9,11 +9,12 @@ use crate::state::Binder;
 use catalog::{Oid, Relation};
 use plan::{DdlPlan, Planned};
 use schema_changes::{NewListing, PublicationChange, PublicationObjects};
+use sql_error::SqlError;
 use std::collections::HashMap;
+use syntax::Result;
 use syntax::ast::{
     Ident, PublicationAction, PublicationObject, PublicationStmt, StoredText, TableRef,
 };
-use syntax::{PlanError, Result};
 
 pub(super) fn publication_statement(
     binder: &mut Binder<'_>,
@@ -76,7 +77,7 @@ fn publication_objects(
                     binder.context.catalog.schema_oid(binder.context.database, name)
                 });
                 bound.schemas.insert(first.ok_or_else(|| {
-                    PlanError::new("3F000", "no schema has been selected for CURRENT_SCHEMA")
+                    SqlError::new("3F000", "no schema has been selected for CURRENT_SCHEMA")
                 })?);
             }
             PublicationObject::Table { table, columns, filter } => {
@@ -90,7 +91,7 @@ fn publication_objects(
                                 "conflicting or redundant WHERE clauses or column lists for table \"{}\"",
                                 table.name
                             );
-                            return Err(PlanError::new("42710", message));
+                            return Err(SqlError::new("42710", message));
                         }
                     }
                 }
@@ -117,7 +118,7 @@ fn listings(
             binder.context.catalog.table_tree(table.oid)
         }
         other => {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "22023",
                 format!("cannot add relation \"{}\" to publication", other.name()),
             ));

@@ -7,8 +7,9 @@ use crate::state::Binder;
 use catalog::Oid;
 use catalog::builtin::roles::is_predefined;
 use plan::{DdlPlan, Planned};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{RoleSpec, Stmt};
-use syntax::{PlanError, Result};
 
 pub(crate) fn resolve_role(binder: &Binder<'_>, role: &RoleSpec) -> Result<Oid> {
     let name = match role {
@@ -16,13 +17,13 @@ pub(crate) fn resolve_role(binder: &Binder<'_>, role: &RoleSpec) -> Result<Oid> 
         RoleSpec::CurrentUser => binder.context.user,
         RoleSpec::SessionUser => binder.context.session_user,
         RoleSpec::Public => {
-            return Err(PlanError::new("42704", "role \"public\" does not exist"));
+            return Err(SqlError::new("42704", "role \"public\" does not exist"));
         }
     };
     let found = binder.context.catalog.role_named(name);
     found
         .map(|r| r.oid)
-        .ok_or_else(|| PlanError::new("42704", format!("role \"{name}\" does not exist")))
+        .ok_or_else(|| SqlError::new("42704", format!("role \"{name}\" does not exist")))
 }
 
 /// A role that may be altered.
@@ -31,7 +32,7 @@ fn own_role(binder: &Binder<'_>, role: &RoleSpec) -> Result<Oid> {
     if is_predefined(oid) {
         let message =
             format!("role name \"{}\" is reserved", binder.context.catalog.role_name(oid));
-        return Err(PlanError::new("42939", message).detail("Cannot alter reserved roles."));
+        return Err(SqlError::new("42939", message).with_detail("Cannot alter reserved roles."));
     }
     Ok(oid)
 }
@@ -130,6 +131,6 @@ pub(super) fn role_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
             DdlPlan::DropOwned { roles: role_list(binder, roles)?, cascade: *cascade },
             "DROP OWNED",
         )),
-        _ => Err(PlanError::unsupported("this statement")),
+        _ => Err(SqlError::unsupported("this statement")),
     }
 }

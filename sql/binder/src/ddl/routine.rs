@@ -15,14 +15,15 @@ use crate::state::Binder;
 use catalog::RoutineBody;
 use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType, StandardBody};
 use plan::{AlterRoutine, DdlPlan, Planned, RoutineChange};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{
     AlterRoutineAction, BodyClause, CreateRoutineStmt, ObjectName, RoutineClass, RoutineRef,
     RoutineStmt,
 };
 use syntax::options::RoutineOption;
 use syntax::schema::ParameterMode;
-use syntax::{PlanError, Result};
 
 /// The estimate for a set-returning function without ROWS.
 const DEFAULT_ROWS: f32 = 1000.0;
@@ -53,7 +54,7 @@ pub(super) fn existing_routine<'a>(
     wanted: &RoutineRef,
 ) -> Result<&'a RoutineDescriptor> {
     if is_built_in(binder, wanted) {
-        return Err(PlanError::unsupported(format!(
+        return Err(SqlError::unsupported(format!(
             "changing the built-in function {}",
             wanted.name
         )));
@@ -118,16 +119,16 @@ fn find_routine<'a>(binder: &Binder<'a>, wanted: &RoutineRef) -> Result<&'a Rout
     }
     Err(match (&found[..], signature) {
         (&[only], _) if class_includes(*class, only) => return Ok(only),
-        ([], None) => PlanError::new("42883", format!("could not find a {word} named \"{name}\"")),
+        ([], None) => SqlError::new("42883", format!("could not find a {word} named \"{name}\"")),
         ([], Some(signature)) => {
-            PlanError::new("42883", format!("{word} {signature} does not exist"))
+            SqlError::new("42883", format!("{word} {signature} does not exist"))
         }
         ([_], Some(signature)) if *class == RoutineClass::Aggregate => {
-            PlanError::new("42809", format!("function {signature} is not an aggregate"))
+            SqlError::new("42809", format!("function {signature} is not an aggregate"))
         }
-        ([_], Some(signature)) => PlanError::new("42809", format!("{signature} is not a {word}")),
-        _ => PlanError::new("42725", format!("{word} name \"{name}\" is not unique"))
-            .hint("Add the argument list."),
+        ([_], Some(signature)) => SqlError::new("42809", format!("{signature} is not a {word}")),
+        _ => SqlError::new("42725", format!("{word} name \"{name}\" is not unique"))
+            .with_hint("Add the argument list."),
     })
 }
 
@@ -239,12 +240,14 @@ fn drop_routines(
             Ok(routine)
                 if wanted.class == RoutineClass::Function && routine.aggregate().is_some() =>
             {
-                return Err(is_an_aggregate(&wanted.name).hint("Use DROP AGGREGATE."));
+                return Err(is_an_aggregate(&wanted.name).with_hint("Use DROP AGGREGATE."));
             }
             Ok(routine) if routines.contains(&routine.oid) => {}
             Ok(routine) => routines.push(routine.oid),
             // The routine, its schema or one of its types is missing.
-            Err(error) if if_exists && matches!(error.sqlstate, "42883" | "3F000" | "42704") => {
+            Err(error)
+                if if_exists && matches!(error.sqlstate.as_str(), "42883" | "3F000" | "42704") =>
+            {
                 missing.push(error.message)
             }
             Err(error) => return Err(error),
@@ -292,8 +295,8 @@ fn language(stmt: &CreateRoutineStmt) -> Result<Language> {
         None if stmt.standard_body.is_none() => Err(invalid("no language specified")),
         None | Some("sql") => Ok(Language::Sql),
         Some("plpgsql") => Ok(Language::Plpgsql),
-        Some(name @ ("c" | "internal")) => Err(PlanError::unsupported(format!("LANGUAGE {name}"))),
-        Some(name) => Err(PlanError::new("42704", format!("language \"{name}\" does not exist"))),
+        Some(name @ ("c" | "internal")) => Err(SqlError::unsupported(format!("LANGUAGE {name}"))),
+        Some(name) => Err(SqlError::new("42704", format!("language \"{name}\" does not exist"))),
     }
 }
 
@@ -302,7 +305,7 @@ fn check_options(options: &[RoutineOption], routine: &RoutineDescriptor) -> Resu
     options.iter().try_for_each(|option| match option {
         O::SecurityDefiner(_) | O::Set(..) | O::SetFromCurrent(_) | O::ResetAll => Ok(()),
         _ if routine.is_procedure() => Err(invalid("invalid attribute in procedure definition")),
-        O::Rows(_) if !routine.returns_set => Err(PlanError::new(
+        O::Rows(_) if !routine.returns_set => Err(SqlError::new(
             "22023",
             "ROWS is not applicable when function does not return a set",
         )),
@@ -310,6 +313,6 @@ fn check_options(options: &[RoutineOption], routine: &RoutineDescriptor) -> Resu
     })
 }
 
-fn is_an_aggregate(name: &ObjectName) -> PlanError {
-    PlanError::new("42809", format!("\"{name}\" is an aggregate function"))
+fn is_an_aggregate(name: &ObjectName) -> SqlError {
+    SqlError::new("42809", format!("\"{name}\" is an aggregate function"))
 }

@@ -9,12 +9,13 @@ use crate::state::Binder;
 use crate::types::{bind_type, find_row_type};
 use catalog::deparse::Names;
 use catalog::routine::{Language, Parameter, PseudoType, RoutineDescriptor, RoutineType};
-use catalog::{BoundSql, CatalogError, Relation};
+use catalog::{BoundSql, Relation};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Resolver};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
 use syntax::schema::ParameterMode;
-use syntax::{PlanError, Result};
 
 const INPUTS_MAX: usize = 100;
 
@@ -46,7 +47,7 @@ pub(super) fn routine_parameters(
         parameters.push(parameter);
     }
     if parameters.iter().filter(|own| own.mode.is_input()).count() > INPUTS_MAX {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "54023",
             format!("functions cannot have more than {INPUTS_MAX} arguments"),
         ));
@@ -86,7 +87,7 @@ pub(super) fn routine_type(binder: &Binder<'_>, ty: &TypeRef) -> Result<RoutineT
                 return Ok(RoutineType::Pseudo(pseudo));
             }
             if is_built_in && MISSING_TYPES.contains(&name) {
-                return Err(PlanError::unsupported(format!("type {name}")));
+                return Err(SqlError::unsupported(format!("type {name}")));
             }
             bind_type(binder, ty)?
         }
@@ -113,12 +114,12 @@ fn type_of_column(binder: &Binder<'_>, name: &ObjectName) -> Result<ColumnType> 
     let row = find_row_type(binder, &table)?;
     let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
         return Err(match binder.relation(&table)? {
-            Relation::Virtual(_) => PlanError::unsupported("%TYPE of a system table's column"),
-            _ => CatalogError::no_column(name.name(), table.name()).into(),
+            Relation::Virtual(_) => SqlError::unsupported("%TYPE of a system table's column"),
+            _ => SqlError::no_column(name.name(), table.name()).into(),
         });
     };
     let at = row.names.iter().position(|own| **own == *name.name());
-    Ok(row.fields[at.ok_or_else(|| CatalogError::no_column(name.name(), table.name()))?].clone())
+    Ok(row.fields[at.ok_or_else(|| SqlError::no_column(name.name(), table.name()))?].clone())
 }
 
 fn parameter_default(
@@ -152,8 +153,8 @@ fn parameter_default(
 }
 
 /// 42P13.
-pub(super) fn invalid(message: impl Into<String>) -> PlanError {
-    PlanError::new("42P13", message)
+pub(super) fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new("42P13", message)
 }
 
 /// Checks that a call can determine the routine's types, and that its language can handle them.
@@ -178,7 +179,7 @@ pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
                 return Err(invalid(format!("SQL functions cannot have arguments of type {name}")));
             }
             Some(name) => {
-                return Err(PlanError::new(
+                return Err(SqlError::new(
                     "0A000",
                     format!("PL/pgSQL functions cannot accept type {name}"),
                 ));
@@ -189,11 +190,11 @@ pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
     match trigger_name(&routine.returns) {
         Some(name) if is_sql => Err(invalid(format!("SQL functions cannot return type {name}"))),
         Some(_) if !routine.returns_trigger() => {
-            Err(PlanError::unsupported("an event trigger function"))
+            Err(SqlError::unsupported("an event trigger function"))
         }
         Some(_) if routine.inputs().next().is_some() => {
             Err(invalid("trigger functions cannot have declared arguments")
-                .hint("Read the trigger's arguments from TG_ARGV."))
+                .with_hint("Read the trigger's arguments from TG_ARGV."))
         }
         _ => Ok(()),
     }
@@ -232,7 +233,7 @@ pub(super) fn check_determined(
     }
     let sources = Vec::from_iter(sources.iter().map(|own| own.name())).join(" or ");
     Err(invalid(format!("cannot determine {what} data type"))
-        .detail(format!("Type {} needs an input of type {sources}.", ty.name())))
+        .with_detail(format!("Type {} needs an input of type {sources}.", ty.name())))
 }
 
 fn check_parameter(new: &Parameter, earlier: &[Parameter], is_procedure: bool) -> Result<()> {

@@ -7,8 +7,9 @@ use catalog::temporary::is_temporary;
 use catalog::{Oid, Relation, statistics};
 use plan::{DdlPlan, Planned};
 use schema_changes::{AlterStatistics, NewStatistics, StatisticsChange};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
-use syntax::{PlanError, Result};
 
 pub(super) fn statistics_statement(
     binder: &mut Binder<'_>,
@@ -34,7 +35,9 @@ pub(super) fn statistics_statement(
             for name in names {
                 match statistics_object(binder, name) {
                     Ok(oid) => objects.push(oid),
-                    Err(error) if *if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
+                    Err(error)
+                        if *if_exists && matches!(error.sqlstate.as_str(), "42704" | "3F000") =>
+                    {
                         missing.push(error.message);
                     }
                     Err(error) => return Err(error),
@@ -51,11 +54,11 @@ fn new_statistics(binder: &mut Binder<'_>, stmt: &CreateStatisticsStmt) -> Resul
         Relation::Table(table) => table,
         Relation::Virtual(table) => {
             let message = format!("permission denied: \"{}\" is a system catalog", table.name);
-            return Err(PlanError::new("42501", message));
+            return Err(SqlError::new("42501", message));
         }
         other => {
             let message = format!("cannot define statistics for relation \"{}\"", other.name());
-            return Err(PlanError::new("42809", message));
+            return Err(SqlError::new("42809", message));
         }
     };
     if table.is_partitioned() {
@@ -98,6 +101,6 @@ fn statistics_object(binder: &Binder<'_>, name: &ObjectName) -> Result<Oid> {
         ),
     };
     found.map(|(_, object)| object.oid).ok_or_else(|| {
-        PlanError::new("42704", format!("statistics object \"{name}\" does not exist"))
+        SqlError::new("42704", format!("statistics object \"{name}\" does not exist"))
     })
 }

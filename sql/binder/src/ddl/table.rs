@@ -23,12 +23,13 @@ use plan::{DdlPlan, NewConstraint, Plan, Planned, Tag};
 use schema_changes::{
     AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, SequenceOptions,
 };
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, CreateAsSource,
     CreateTableAsStmt, CreateTableStmt, Ident, ObjectName, SequenceOption, StoredText,
     TableElement, TypeName,
 };
-use syntax::{PlanError, Result};
 
 /// A generated column reads none that is `generated` itself: these have no order.
 pub(super) fn refuse_generated<'c>(
@@ -42,7 +43,7 @@ pub(super) fn refuse_generated<'c>(
             let message =
                 format!("cannot use generated column \"{name}\" in column generation expression");
             let detail = "A generated column cannot reference another generated column.";
-            Err(PlanError::new("42P17", message).detail(detail))
+            Err(SqlError::new("42P17", message).with_detail(detail))
         }
     }
 }
@@ -99,7 +100,7 @@ pub(super) fn create_table(binder: &mut Binder<'_>, stmt: &CreateTableStmt) -> R
             }
             TableElement::ColumnOptions(name, _) if !with_options.insert(name.name.as_str()) => {
                 let message = format!("column \"{}\" specified more than once", name.name);
-                return Err(PlanError::new("42701", message));
+                return Err(SqlError::new("42701", message));
             }
             TableElement::Constraint(_) | TableElement::ColumnOptions(..) => {}
         }
@@ -107,7 +108,7 @@ pub(super) fn create_table(binder: &mut Binder<'_>, stmt: &CreateTableStmt) -> R
     for (i, column) in row.iter().enumerate() {
         if row[..i].iter().any(|c| c.name == column.name) {
             let message = format!("column \"{}\" specified more than once", column.name);
-            return Err(PlanError::new("42701", message));
+            return Err(SqlError::new("42701", message));
         }
     }
     let inherited_generated = inherit(binder, stmt, &mut table, &mut row)?;
@@ -177,7 +178,7 @@ fn add_constraint(
         NewConstraint::ForeignKey(key) => table.foreign_keys.push(key),
         NewConstraint::UsingIndex { .. } => {
             let message = "cannot use an existing index in CREATE TABLE";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         }
     }
     Ok(())
@@ -293,7 +294,7 @@ pub(super) fn bind_generation(
     } else {
         return Ok(bound);
     };
-    Err(PlanError::new("0A000", format!("generation expression uses user-defined {what}")))
+    Err(SqlError::new("0A000", format!("generation expression uses user-defined {what}")))
 }
 
 /// `None` for a NULL that changes nothing, which PostgreSQL does not keep.
@@ -339,7 +340,7 @@ pub(super) fn stored_default(
         );
         return Err(binder
             .error("42804", message, text.expr.pos)
-            .hint("You will need to rewrite or cast the expression."));
+            .with_hint("You will need to rewrite or cast the expression."));
     }
     binder.resolver.coerce(bound, ty, expr::CoercionContext::Assignment)?;
     stored_text(binder, Tree::Expr(&text.expr, Some(ty)), &notes, text)
@@ -356,26 +357,26 @@ pub(super) fn over_row(
     let (bound, notes) = binder.noting(|b| row_expr(b, &text.expr, table, row, clause))?;
     let is_immutable = bound.volatility() == expr::Volatility::Immutable;
     if clause == Clause::PublicationFilter && (!is_immutable || bound.calls_routine()) {
-        return Err(PlanError::new("0A000", "invalid publication WHERE expression")
-            .detail("User-defined or built-in mutable functions are not allowed."));
+        return Err(SqlError::new("0A000", "invalid publication WHERE expression")
+            .with_detail("User-defined or built-in mutable functions are not allowed."));
     }
     // A domain may get a check with a routine later.
     let mut makes_domain =
         |own: &expr::Expr| !matches!(own, expr::Expr::Column { .. }) && own.ty().domain.is_some();
     if clause == Clause::PublicationFilter && bound.any(&mut makes_domain) {
-        return Err(PlanError::new("0A000", "invalid publication WHERE expression")
-            .detail("User-defined types are not allowed."));
+        return Err(SqlError::new("0A000", "invalid publication WHERE expression")
+            .with_detail("User-defined types are not allowed."));
     }
     if clause == Clause::IndexPredicate && !is_immutable {
         let message = "functions in index predicate must be marked IMMUTABLE";
-        return Err(PlanError::new("42P17", message));
+        return Err(SqlError::new("42P17", message));
     }
     if clause != Clause::Generated {
         binder
             .resolver
             .coerce_to_boolean(bound.clone(), &format!("argument of {}", clause_word(clause)))?;
     } else if !is_immutable {
-        return Err(PlanError::new("42P17", "generation expression is not immutable"));
+        return Err(SqlError::new("42P17", "generation expression is not immutable"));
     }
     let columns = bound.columns().into_iter().map(|i| row[i].name.clone()).collect();
     Ok((stored_text(binder, Tree::Expr(&text.expr, None), &notes, text)?, columns))
@@ -509,7 +510,7 @@ fn referenced_table(binder: &Binder<'_>, name: &ObjectName, own: &ObjectName) ->
             let message = format!("referenced relation \"{}\" is not a table", other.name());
             Err(binder.error("42809", message, name.pos()))
         }
-        None => Err(PlanError::new("42P01", format!("relation \"{name}\" does not exist"))),
+        None => Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist"))),
     }
 }
 
@@ -580,11 +581,11 @@ pub(super) fn create_table_as(
         let name = stmt.columns.get(i).map_or_else(|| field.name.clone(), |n| n.name.clone());
         if table.columns.iter().any(|c| c.name == name) {
             let message = format!("column \"{name}\" specified more than once");
-            return Err(PlanError::new("42701", message));
+            return Err(SqlError::new("42701", message));
         }
         if matches!(field.ty.ty, SqlType::Record | SqlType::Void) {
             let message = format!("column \"{name}\" has pseudo-type {}", field.ty.ty.name());
-            return Err(PlanError::new("42P16", message));
+            return Err(SqlError::new("42P16", message));
         }
         let mut column = NewColumn::new(name, field.ty.clone());
         column.collation = derived_collation(field, || {
@@ -630,7 +631,7 @@ pub(super) fn identity_options(
                 result.name = Some((schema, name.name().to_string()));
             }
             SequenceOption::As(_) | SequenceOption::OwnedBy(_) | SequenceOption::Restart(_) => {
-                return Err(PlanError::new("42601", "invalid identity column option"));
+                return Err(SqlError::new("42601", "invalid identity column option"));
             }
         }
     }

@@ -13,10 +13,11 @@ use catalog::routine::FunctionRef;
 use catalog::trigger::{BUILT_IN_FUNCTIONS, TriggerDescriptor};
 use catalog::{BoundSql, Relation, TableDescriptor};
 use plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::ast::{NameOnTable, ObjectName, StoredText, TriggerAction, TriggerClauses};
 use syntax::schema::{TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerTiming};
-use syntax::{PlanError, Result, Tok, tokenize};
+use syntax::{Result, Tok, tokenize};
 
 pub(super) fn trigger_statement(
     binder: &mut Binder<'_>,
@@ -70,7 +71,7 @@ fn new_trigger(
     for column in &clauses.update_columns {
         let id = table.columns[target_column(binder, table, column)?].id;
         if update_columns.contains(&id) {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "42701",
                 format!("column \"{}\" specified more than once", column.name),
             ));
@@ -115,7 +116,7 @@ fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result<FunctionRe
     let found = routines_named(binder, name)?.into_iter().find(|own| own.inputs().next().is_none());
     found
         .map(|own| FunctionRef::Routine(own.oid))
-        .ok_or_else(|| PlanError::new("42883", format!("function {name}() does not exist")))
+        .ok_or_else(|| SqlError::new("42883", format!("function {name}() does not exist")))
 }
 
 fn trigger_when(
@@ -157,9 +158,9 @@ fn reads_new_tableoid(sql: &str) -> Result<bool> {
     Ok(tokenize(sql)?.windows(3).any(|name| name.iter().map(|own| &own.tok).eq(&wanted)))
 }
 
-pub(super) fn missing(on: &NameOnTable, kind: &str) -> PlanError {
+pub(super) fn missing(on: &NameOnTable, kind: &str) -> SqlError {
     let (name, table) = (&on.name.name, on.table.name());
-    PlanError::new("42704", format!("{kind} \"{name}\" for table \"{table}\" does not exist"))
+    SqlError::new("42704", format!("{kind} \"{name}\" for table \"{table}\" does not exist"))
 }
 
 /// The notice of DROP ... IF EXISTS if `lookup` has missed the object or its table.
@@ -170,7 +171,7 @@ pub(super) fn notice_if_missing(
 ) -> Result<Option<String>> {
     let Err(error) = lookup else { return Ok(None) };
     let (name, table) = (&on.name.name, &on.table);
-    match error.sqlstate {
+    match error.sqlstate.as_str() {
         "42P01" => Ok(Some(format!("{error}, skipping"))),
         "42704" => {
             Ok(Some(format!("{kind} \"{name}\" for relation \"{table}\" does not exist, skipping")))

@@ -16,12 +16,13 @@ use catalog::types::TypeDescriptor;
 use datum::{ColumnType, SqlType};
 use plan::{DdlPlan, Planned};
 use schema_changes::{NewCheck, NewRange, NewType, NewTypeKind, TypeChange};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{
     AlterTypeAction, ColumnClause, ColumnConstraint, ConstraintClause, ConstraintClauseKind, Ident,
     ObjectName, TypeEdit, TypeName, TypeStmt,
 };
-use syntax::{PlanError, Result};
 
 pub(super) fn type_statement(binder: &mut Binder<'_>, stmt: &TypeStmt) -> Result<Planned> {
     let (name, kind, tag) = match stmt {
@@ -59,16 +60,16 @@ pub(super) fn defined_type<'a>(
     name: &ObjectName,
     is_domain: bool,
 ) -> Result<&'a Arc<TypeDescriptor>> {
-    let missing = || PlanError::new("42704", format!("type \"{name}\" does not exist"));
+    let missing = || SqlError::new("42704", format!("type \"{name}\" does not exist"));
     let (ty, catalog) = (find_type(binder, name)?.ok_or_else(missing)?, binder.context.catalog);
     match catalog.defined_type(ty.oid()) {
         Some(found) if !is_domain || found.domain().is_some() => Ok(found),
-        _ if is_domain => Err(PlanError::new("42809", format!("{ty} is not a domain"))),
+        _ if is_domain => Err(SqlError::new("42809", format!("{ty} is not a domain"))),
         _ if catalog.relation_by_oid(ty.oid()).is_some() && ty.defined_oid().is_some() => {
-            Err(PlanError::new("42809", format!("{ty} is a table's row type"))
-                .hint("Use ALTER TABLE instead."))
+            Err(SqlError::new("42809", format!("{ty} is a table's row type"))
+                .with_hint("Use ALTER TABLE instead."))
         }
-        _ => Err(PlanError::new(
+        _ => Err(SqlError::new(
             "42809",
             format!("{ty} is not an enum, a domain or a composite type"),
         )),
@@ -79,7 +80,7 @@ fn bind_attribute(binder: &Binder<'_>, clause: &ColumnClause) -> Result<ViewColu
     let ty = bind_type(binder, &clause.ty)?;
     if is_pseudo(&ty) {
         let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
-        return Err(PlanError::new("42P16", message));
+        return Err(SqlError::new("42P16", message));
     }
     let collation = declared_collation(binder, clause.collation.as_ref(), &ty)?;
     Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
@@ -103,21 +104,19 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
                 binder.found.ignore("subtype_diff", "indexes of ranges do not need it")
             }
             "canonical" => {
-                return Err(PlanError::unsupported("a canonical function of a range type"));
+                return Err(SqlError::unsupported("a canonical function of a range type"));
             }
             other => {
-                return Err(PlanError::syntax(format!(
-                    "type attribute \"{other}\" not recognized"
-                )));
+                return Err(SqlError::syntax(format!("type attribute \"{other}\" not recognized")));
             }
         }
     }
     let element =
-        element.ok_or_else(|| PlanError::syntax("type attribute \"subtype\" is required"))?;
+        element.ok_or_else(|| SqlError::syntax("type attribute \"subtype\" is required"))?;
     if class.is_some_and(|name| {
         !catalog::builtin::btree_classes::is_default_operator_class(name, &element.ty)
     }) {
-        return Err(PlanError::unsupported("another subtype_opclass than the default one"));
+        return Err(SqlError::unsupported("another subtype_opclass than the default one"));
     }
     Ok(NewRange {
         collation: declared_collation(binder, collation, &element)?,
@@ -129,7 +128,7 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
 fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeKind> {
     let base = bind_type(binder, &clause.ty)?;
     if is_pseudo(&base) {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42804",
             format!("\"{base}\" is not a valid base type for a domain"),
         ));
@@ -141,18 +140,18 @@ fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeK
             ColumnConstraint::NotNull(_) | ColumnConstraint::Null => {
                 let is = matches!(constraint, ColumnConstraint::NotNull(_));
                 if *not_null.get_or_insert(is) != is {
-                    return Err(PlanError::syntax("conflicting NULL/NOT NULL constraints"));
+                    return Err(SqlError::syntax("conflicting NULL/NOT NULL constraints"));
                 }
             }
             ColumnConstraint::Default(_) if default.is_some() => {
-                return Err(PlanError::syntax("multiple default expressions"));
+                return Err(SqlError::syntax("multiple default expressions"));
             }
             ColumnConstraint::Default(text) => {
                 default = Some(stored_default(binder, text, &clause.name.name, &base)?)
             }
             ColumnConstraint::Table(check) => checks.push(domain_check(binder, check, &base)?),
             ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
-                return Err(PlanError::new(
+                return Err(SqlError::new(
                     "0A000",
                     "specifying GENERATED not supported for domains",
                 ));
@@ -170,11 +169,11 @@ fn domain_check(
     base: &ColumnType,
 ) -> Result<NewCheck> {
     let refusal =
-        |kind: &str| Err(PlanError::syntax(format!("{kind} constraints not possible for domains")));
+        |kind: &str| Err(SqlError::syntax(format!("{kind} constraints not possible for domains")));
     let text = match &clause.kind {
         ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
             let message = "specifying constraint enforceability not supported for domains";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         }
         ConstraintClauseKind::Check(text) => text,
         ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),
@@ -199,7 +198,7 @@ fn type_change(
     ty: &TypeDescriptor,
     action: &AlterTypeAction,
 ) -> Result<TypeChange> {
-    let not_a_domain = || PlanError::new("42809", format!("{} is not a domain", ty.name));
+    let not_a_domain = || SqlError::new("42809", format!("{} is not a domain", ty.name));
     let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
     Ok(match action {
         AlterTypeAction::Plain(edit) => plain_change(edit.clone()),
@@ -233,10 +232,10 @@ fn drop_types(
     for name in names {
         match bind_type(binder, name) {
             Ok(ty) if is_domain && ty.own_domain().is_none() => {
-                return Err(PlanError::new("42809", format!("\"{}\" is not a domain", name.name)));
+                return Err(SqlError::new("42809", format!("\"{}\" is not a domain", name.name)));
             }
             Ok(ty) => types.push(ty.oid()),
-            Err(error) if if_exists && matches!(error.sqlstate, "42704" | "3F000") => {
+            Err(error) if if_exists && matches!(error.sqlstate.as_str(), "42704" | "3F000") => {
                 missing.push(error.message)
             }
             Err(error) => return Err(error),

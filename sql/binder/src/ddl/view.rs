@@ -12,8 +12,9 @@ use crate::state::Binder;
 use catalog::{BoundSql, ColumnId, Dependency, Relation, ViewColumn};
 use plan::{DdlPlan, Planned, Rel};
 use schema_changes::NewView;
+use sql_error::SqlError;
 use syntax::ast::{Ident, ObjectName, Pos, Query, Stmt};
-use syntax::{PlanError, Result, Tok, tokenize};
+use syntax::{Result, Tok, tokenize};
 
 pub(super) fn new_view(
     binder: &mut Binder<'_>,
@@ -33,7 +34,7 @@ pub(super) fn new_view(
         let name = columns.get(i).map_or_else(|| field.name.clone(), |n| n.name.clone());
         if view_columns.iter().any(|c| c.name == name) {
             let message = format!("column \"{name}\" specified more than once");
-            return Err(PlanError::new("42701", message));
+            return Err(SqlError::new("42701", message));
         }
         let collation = derived_collation(field, || {
             format!("could not determine which collation to use for view column \"{name}\"")
@@ -61,7 +62,7 @@ pub(super) fn view_options(
         .context
         .catalog
         .view(view)
-        .ok_or_else(|| PlanError::unsupported("altering a system view"))?;
+        .ok_or_else(|| SqlError::unsupported("altering a system view"))?;
     let mut options = view.options;
     for (name, value) in changes {
         syntax::set_view_option(&mut options, name, value.as_deref())?;
@@ -78,7 +79,7 @@ pub(super) fn view_options(
 pub(super) fn allow_check_option(binder: &mut Binder<'_>, query: &Query) -> Result<()> {
     let Some(why) = why_not_updatable(binder, query)? else { return Ok(()) };
     let message = "WITH CHECK OPTION is supported only on automatically updatable views";
-    Err(PlanError::new("0A000", message).hint(why))
+    Err(SqlError::new("0A000", message).with_hint(why))
 }
 
 /// The bound query, and its text as the catalog keeps it.
@@ -91,7 +92,7 @@ pub(super) fn view_query(
     // Of the statements with a definition, only CREATE MATERIALIZED VIEW sees the variables of a routine.
     if notes.reads_parameters() && binder.variables.is_some() {
         let message = "materialized views may not be defined using bound parameters";
-        return Err(PlanError::new("0A000", message));
+        return Err(SqlError::new("0A000", message));
     }
     let sql = stored_form(binder, Tree::Query(query, &[]), &notes)?;
     // With all its parentheses it may be nested too deeply to be read back.
@@ -146,10 +147,10 @@ pub(super) fn bind_refresh(
         _ => None,
     };
     let view = view.ok_or_else(|| {
-        PlanError::new("0A000", format!("\"{}\" is not a materialized view", name.name()))
+        SqlError::new("0A000", format!("\"{}\" is not a materialized view", name.name()))
     })?;
     if concurrently && !with_data {
-        return Err(PlanError::syntax(
+        return Err(SqlError::syntax(
             "CONCURRENTLY and WITH NO DATA options cannot be used together",
         ));
     }
@@ -158,14 +159,14 @@ pub(super) fn bind_refresh(
     }
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let Stmt::Query(query) = &*statement.ast else {
-        return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        return Err(SqlError::new("XX000", format!("view \"{}\" is not a query", view.name)));
     };
     binder.view = Some(view.clone());
     let rel = binder.apart(Some(view.search_path.clone()), |b| top_query(b, query))?;
     binder.view = None;
     let types = rel.fields.iter().map(|field| &field.ty.ty);
     if !types.eq(view.columns.iter().map(|column| &column.ty.ty)) {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42804",
             format!(
                 "the query of materialized view \"{}\" no longer has the types of its columns",

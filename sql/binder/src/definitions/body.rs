@@ -17,8 +17,9 @@ use catalog::routine::RoutineDescriptor;
 use catalog::{BoundSql, Catalog};
 use datum::TypeContext;
 use plan::Planned;
+use sql_error::SqlError;
 use syntax::ast::{BodyClause, SelectItem, SetExpr, Stmt};
-use syntax::{PlanError, Result, parse_standard_body};
+use syntax::{Result, parse_standard_body};
 
 /// Binds each statement of the body and passes it to `visit`.
 pub(super) fn with_statements<T>(
@@ -48,7 +49,7 @@ pub(crate) fn body_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
         Stmt::Update(update) => update_statement(binder, update),
         Stmt::Delete(delete) => delete_statement(binder, delete),
         Stmt::Merge(merge) => merge_statement(binder, merge),
-        _ => Err(PlanError::unsupported("a utility statement in an unquoted SQL function body")),
+        _ => Err(SqlError::unsupported("a utility statement in an unquoted SQL function body")),
     }
 }
 

@@ -11,9 +11,10 @@ use catalog::expiry::EXPRESSION;
 use catalog::{BoundSql, Catalog, ColumnId, Rights, TableDescriptor};
 use datum::{SqlType, TypeContext};
 use schema_changes::NewTable;
+use sql_error::SqlError;
 use std::sync::atomic::Ordering;
 use syntax::ast::StoredText;
-use syntax::{PlanError, Result, Tok, parse_expr, tokenize};
+use syntax::{Result, Tok, parse_expr, tokenize};
 
 /// Binds the stored expression of `table`, if it has one, and returns the columns that it reads.
 ///
@@ -79,12 +80,12 @@ fn bind<T>(
     row: &[NamedType],
     finish: impl FnOnce(&Binder<'_>, Bound<'_>) -> Result<T>,
 ) -> Result<T> {
-    let in_option = |error: PlanError| {
+    let in_option = |error: SqlError| {
         let message = format!("{EXPRESSION} of table \"{table}\": {}", error.message);
-        PlanError::new(error.sqlstate, message)
+        SqlError::new(&error.sqlstate, message)
     };
     if tokenize(sql).map_err(in_option)?.iter().any(|token| matches!(token.tok, Tok::Param(_))) {
-        return Err(in_option(PlanError::new("42P02", "it cannot have a parameter")));
+        return Err(in_option(SqlError::new("42P02", "it cannot have a parameter")));
     }
     let text =
         StoredText { expr: parse_expr(sql).map_err(in_option)?, sql: sql.to_owned(), pos: 0 };
@@ -95,11 +96,11 @@ fn bind<T>(
         let (expr, notes) = bound.map_err(in_option)?;
         if expr.calls_routine() || expr.is_volatile() {
             let what = format!("a volatile or user-defined function in {EXPRESSION}");
-            return Err(PlanError::unsupported(what));
+            return Err(SqlError::unsupported(what));
         }
         if *expr.sql_type() != SqlType::Timestamptz {
             let message = format!("{EXPRESSION} must be of type timestamp with time zone");
-            return Err(PlanError::new("42804", message));
+            return Err(SqlError::new("42804", message));
         }
         finish(binder, Bound { text: &text, expr, notes })
     })

@@ -7,8 +7,9 @@ use catalog::Oid;
 use catalog::deparse::qualified;
 use catalog::routine::RoutineDescriptor;
 use datum::SqlType;
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind};
-use syntax::{PlanError, Result};
 
 impl Printer<'_> {
     /// `None` unless `ast` applies an operator or a cast of the catalog.
@@ -41,7 +42,7 @@ impl Printer<'_> {
     /// `text` is that of `ast`, which a cast of the catalog may convert.
     pub(super) fn with_defined_cast(&self, ast: &Ast, text: Text) -> Result<Text> {
         let Some((oid, _)) = self.notes.cast_of(ast) else { return Ok(text) };
-        let missing = |oid: Oid| PlanError::new("XX000", format!("cast {oid} is gone"));
+        let missing = |oid: Oid| SqlError::new("XX000", format!("cast {oid} is gone"));
         let cast = self.catalog.routine(*oid).ok_or_else(|| missing(*oid))?;
         let types =
             Vec::from_iter(cast.inputs().filter_map(|own| Some(own.ty.concrete()?.ty.clone())));

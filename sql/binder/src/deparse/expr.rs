@@ -5,8 +5,9 @@ use super::reference::is_star;
 use super::{Printer, Style};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, LikeKind, Quantified, Query, Subscript};
-use syntax::{PlanError, Result};
 
 /// A printed expression.
 pub(super) struct Text {
@@ -96,7 +97,7 @@ impl Printer<'_> {
                     Some((self.output(note.value.as_ref()?, &note.ty.ty)?, &note.ty))
                 });
                 let (text, ty) =
-                    text.ok_or_else(|| PlanError::new("XX000", "a constant was not bound"))?;
+                    text.ok_or_else(|| SqlError::new("XX000", "a constant was not bound"))?;
                 atom(self.constant(&text, ty))
             }
             ExprKind::Param(number) => atom(self.parameter(*number as usize)),

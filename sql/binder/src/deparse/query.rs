@@ -9,13 +9,14 @@ use crate::query::locking::words;
 use crate::query::scalar::call::column_name;
 use datum::keywords::quote_identifier;
 use datum::{PgVersion, SqlType};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     CteBody, CteDef, Distinct, Expr as Ast, ExprKind, FromItem, GroupItem, Query, Select,
     SelectItem, SetExpr, With,
 };
 use syntax::locks::RowLockWait;
 use syntax::options::SetOperator;
-use syntax::{PlanError, Result};
 
 /// What each level of queries is indented by.
 pub(super) const LEVEL: usize = 8;
@@ -121,7 +122,7 @@ impl Printer<'_> {
                     CteBody::Query(query) => p.query(query, &[])?.0,
                     _ if !matches!(p.tree, Tree::Statement(..)) => {
                         let message = "views must not contain data-modifying statements in WITH";
-                        return Err(PlanError::new("0A000", message));
+                        return Err(SqlError::new("0A000", message));
                     }
                     CteBody::Insert(insert) => p.insert(insert)?,
                     CteBody::Update(update) => p.update(update)?,
@@ -192,7 +193,7 @@ impl Printer<'_> {
                         }
                         _ => true,
                     };
-                    Ok::<_, PlanError>((if is_clear { sql } else { format!("({sql})") }, outputs))
+                    Ok::<_, SqlError>((if is_clear { sql } else { format!("({sql})") }, outputs))
                 };
                 let ((left, outputs), (right, _)) =
                     (side(left, names, true)?, side(right, names, false)?);

@@ -7,12 +7,13 @@ use crate::query::write::indirection::Part;
 use catalog::Oid;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr as Ast, ExprKind, Ident, Indirection,
     Insert, InsertFrom, Merge, MergeAction, MergeMatch, ObjectName, OnConflictClause, Overriding,
     Query, ReturningClause, SetExpr, Stmt, Update, With,
 };
-use syntax::{PlanError, Result};
 
 impl Printer<'_> {
     pub(super) fn statement(&mut self, statement: &Stmt) -> Result<String> {
@@ -22,7 +23,7 @@ impl Printer<'_> {
             Stmt::Update(update) => self.update(update),
             Stmt::Delete(delete) => self.delete(delete),
             Stmt::Merge(merge) => self.merge(merge),
-            _ => Err(PlanError::new("XX000", "a utility statement cannot be printed")),
+            _ => Err(SqlError::new("XX000", "a utility statement cannot be printed")),
         }
     }
 
@@ -122,7 +123,7 @@ impl Printer<'_> {
         rest: impl FnOnce(&mut Self, Oid) -> Result<String>,
     ) -> Result<String> {
         let table = self.notes.relations.get(&target.pos()).copied();
-        let table = table.ok_or_else(|| PlanError::new("XX000", "a target was not bound"))?;
+        let table = table.ok_or_else(|| SqlError::new("XX000", "a target was not bound"))?;
         self.note_target_columns(table);
         self.over_tables(true, |p| {
             let with = with.map_or(Ok(String::new()), |with| p.with(with))?;

@@ -20,10 +20,11 @@ use plan::{
     ApplyKind, ConflictAction, Cte, CteId, DeleteOp, Field, OnConflict, ProjectItem, QueryPlan,
     Rel, RelNode, Returning, Sample, SetCall, TableFunctionSource, UpdateOp, WithPart, WriteOp,
 };
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{CteBody, CteDef, Ident, Query, SetExpr, With};
 use syntax::options::SetOperator;
-use syntax::{PlanError, Result};
 
 /// A WITH clause whose body is still to be bound.
 pub(crate) struct OpenWith {
@@ -180,11 +181,11 @@ fn bind_recursive(binder: &mut Binder<'_>, def: &CteDef, query: &Query) -> Resul
         return Err(binder.error("42P19", message, pos));
     };
     if !query.order.is_empty() {
-        return Err(PlanError::unsupported("ORDER BY in a recursive query").at(binder.at(pos)));
+        return Err(SqlError::unsupported("ORDER BY in a recursive query").at(binder.at(pos)));
     }
     if !query.locking.is_empty() {
         return Err(
-            PlanError::unsupported("FOR UPDATE/SHARE in a recursive query").at(binder.at(pos))
+            SqlError::unsupported("FOR UPDATE/SHARE in a recursive query").at(binder.at(pos))
         );
     }
     // Earlier releases accepted it, and their views must still open.
@@ -233,7 +234,7 @@ fn bind_recursive(binder: &mut Binder<'_>, def: &CteDef, query: &Query) -> Resul
             );
             let error = binder.error("42804", message, pos);
             return Err(
-                error.hint("Cast the output of the non-recursive term to the correct type.")
+                error.with_hint("Cast the output of the non-recursive term to the correct type.")
             );
         }
     }

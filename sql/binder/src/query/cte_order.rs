@@ -1,11 +1,12 @@
 //! Which items of WITH RECURSIVE read which: an item may name a later one, and is bound after it.
 
+use sql_error::SqlError;
 use std::collections::{BTreeSet, HashSet};
+use syntax::Result;
 use syntax::ast::{
     Assignment, CteBody, Distinct, Expr, ExprKind, FromItem, GroupItem, InsertFrom, JoinCondition,
     MergeAction, Over, Quantified, Query, Select, SelectItem, SetExpr, Subscript, WindowSpec, With,
 };
-use syntax::{PlanError, Result};
 
 /// The positions of the items in the order to bind them in, each with whether it reads itself.
 ///
@@ -30,7 +31,7 @@ pub(super) fn binding_order(with: &With) -> Result<Vec<(usize, bool)>> {
             |at: &usize| read[*at].iter().all(|own| *own == name(*at) || !unbound.contains(own));
         let Some(next) = open.iter().position(is_ready) else {
             let message = "mutual recursion between WITH items is not implemented";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         };
         let at = open.remove(next);
         unbound.remove(name(at));

@@ -12,8 +12,9 @@ use crate::scope::{Clause, Scope, ScopeColumn};
 use crate::state::Binder;
 use expr::Expr;
 use plan::{Field, Rel, RelNode};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{CteDef, Cycle, Expr as Ast, ExprKind, FromItem, Ident, SelectItem, SetExpr};
-use syntax::{PlanError, Result};
 
 /// The last column of a search by breadth. It does not leave the recursive query.
 const DEPTH: &str = "*DEPTH*";
@@ -216,14 +217,14 @@ impl Traversal<'_> {
         let SetExpr::Select(select) = select else {
             let message =
                 "with a SEARCH or CYCLE clause, the right side of the UNION must be a SELECT";
-            return Err(PlanError::new("42601", message));
+            return Err(SqlError::new("42601", message));
         };
         let Some(alias) = select.from.iter().find_map(|item| alias_of(item, name)).cloned() else {
             let message = format!(
                 "with a SEARCH or CYCLE clause, the recursive reference to WITH query \"{}\" must be at the top level of its right-hand SELECT",
                 name.name
             );
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         };
         select.items.extend(self.added.iter().map(|added| {
             let column = Ident { name: added.name.clone(), pos: name.pos };

@@ -31,10 +31,11 @@ use core_domain::LockMode;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use plan::{Field, Rel, RelNode, RowLock, RowSource, one_row};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Locking, Query, Select, SetExpr};
 use syntax::locks::RowLockWait;
-use syntax::{PlanError, Result};
 
 /// The rows of a query in FROM.
 pub(crate) struct Handed {
@@ -76,8 +77,8 @@ pub(crate) fn words(clause: &Locking) -> &'static str {
 }
 
 /// 0A000: `FOR UPDATE is not allowed with GROUP BY clause`.
-pub(super) fn not_allowed(clause: &Locking, with: &str) -> PlanError {
-    PlanError::new("0A000", format!("{} is not allowed with {with}", words(clause)))
+pub(super) fn not_allowed(clause: &Locking, with: &str) -> SqlError {
+    SqlError::new("0A000", format!("{} is not allowed with {with}", words(clause)))
 }
 
 /// The parts with what `clauses` want of them. As in PostgreSQL, the strongest counts, and who does not
@@ -98,7 +99,7 @@ pub(super) fn locked(clauses: &[Locking], parts: Vec<Part>) -> Result<Vec<RowSou
         let strongest = meant().reduce(|a, b| if a.mode.covers(b.mode) { a } else { b });
         if let Some(clause) = strongest.filter(|_| part.in_full_join) {
             let what = "cannot be applied to the nullable side of an outer join";
-            return Err(PlanError::new("0A000", format!("{} {what}", words(clause))));
+            return Err(SqlError::new("0A000", format!("{} {what}", words(clause))));
         }
         let wait = meant().map(|clause| clause.wait).min_by_key(patience);
         let lock = strongest.zip(wait).map(|(clause, wait)| RowLock { mode: clause.mode, wait });

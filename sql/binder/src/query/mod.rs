@@ -42,9 +42,10 @@ use scalar::equality::combined_rows;
 use scalar::subquery::place_subqueries;
 use scalar::{bind_expr, typed_expr};
 use select::bind_select;
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, OrderItem, Query, SelectItem, SetExpr};
 use syntax::options::SetOperator;
-use syntax::{PlanError, Result};
 
 /// The query of a statement.
 pub(crate) fn top_query(binder: &mut Binder<'_>, query: &Query) -> Result<Rel> {
@@ -77,9 +78,9 @@ fn query_body(binder: &mut Binder<'_>, query: &Query, keep_unknown: bool) -> Res
                 return Err(match body {
                     SetExpr::Values(_) => {
                         let message = format!("{} cannot be applied to VALUES", words(clause));
-                        PlanError::new("0A000", message)
+                        SqlError::new("0A000", message)
                     }
-                    SetExpr::Nested(_) => PlanError::unsupported(format!(
+                    SetExpr::Nested(_) => SqlError::unsupported(format!(
                         "{} after the clauses of a query in parentheses",
                         words(clause)
                     )),
@@ -281,7 +282,7 @@ fn values_with_subqueries(
         let node = RelNode::Project { input: Box::new(input), exprs };
         arms.push(Rel::new(node, fields.to_vec()));
     }
-    Rel::union_all(arms).ok_or_else(|| PlanError::syntax("VALUES without rows"))
+    Rel::union_all(arms).ok_or_else(|| SqlError::syntax("VALUES without rows"))
 }
 
 // ---- ORDER BY and LIMIT of whole results ----
@@ -302,15 +303,15 @@ fn output_order(
                 let message = "invalid UNION/INTERSECT/EXCEPT ORDER BY clause";
                 return Err(binder
                     .error("0A000", message, item.expr.pos)
-                    .detail("Only result column names can be used, not expressions or functions.")
-                    .hint("Add the expression/function to every SELECT, or move the UNION into a FROM clause."));
+                    .with_detail("Only result column names can be used, not expressions or functions.")
+                    .with_hint("Add the expression/function to every SELECT, or move the UNION into a FROM clause."));
             }
             None => {
                 binder.push_level(output_scope(rel), Clause::Limit);
                 let bound = collated(binder, |b| typed_expr(b, &item.expr));
                 let level = binder.pop_level();
                 if !level.subqueries.is_empty() {
-                    return Err(PlanError::unsupported("a subquery in this ORDER BY"));
+                    return Err(SqlError::unsupported("a subquery in this ORDER BY"));
                 }
                 bound?
             }
@@ -381,7 +382,7 @@ fn limited(
     }
     if query.with_ties && ties.as_ref().is_none_or(Vec::is_empty) {
         let message = "WITH TIES cannot be specified without ORDER BY clause";
-        return Err(PlanError::new("42601", message));
+        return Err(SqlError::new("42601", message));
     }
     binder.push_level(Scope::default(), Clause::Limit);
     let counts = row_counts(binder, query);
@@ -431,7 +432,7 @@ fn row_counts(binder: &mut Binder<'_>, query: &Query) -> Result<(Rel, [Option<Ex
         });
         let at = binder.at(ast.pos);
         let coerced = binder.resolver.coerce_to_bigint(bound, &format!("argument of {clause}"));
-        *count = Some(coerced.map_err(|e| PlanError::from(e.at(at)))?);
+        *count = Some(coerced.map_err(|e| SqlError::from(e.at(at)))?);
     }
     Ok((subqueries, counts))
 }

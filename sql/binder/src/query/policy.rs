@@ -24,9 +24,10 @@ use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::{Rights, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{PolicyChecks, RowCheck};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::schema::PolicyCommand;
-use syntax::{PlanError, Result};
 
 /// The policies of one table for one role.
 pub(crate) struct Policies {
@@ -108,9 +109,9 @@ pub(super) fn policies_of(
             "query would be affected by row-level security policy for table \"{}\"",
             table.name
         );
-        let error = PlanError::new("42501", message);
+        let error = SqlError::new("42501", message);
         let hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY.";
-        return Err(if rights.inherits(table.owner) { error.hint(hint) } else { error });
+        return Err(if rights.inherits(table.owner) { error.with_hint(hint) } else { error });
     }
     Ok(Some(Policies { table: table.clone(), rights, view: binder.view.clone() }))
 }
@@ -238,7 +239,7 @@ fn policy_condition<'a>(
 ) -> Result<Condition> {
     let table = &policies.table;
     let recursion = || {
-        PlanError::new(
+        SqlError::new(
             "42P17",
             format!("infinite recursion detected in policy for relation \"{}\"", table.name),
         )

@@ -16,8 +16,9 @@ use catalog::{Privileges, Relation, TableDescriptor};
 use copy_format::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 use expr::Expr;
 use plan::{CopyDirection, CopyField, CopyFrom, CopyPlan, Plan, Planned, Tag};
+use sql_error::SqlError;
 use syntax::ast::{CopySource, CopyStmt, Ident, OptionValue, Stmt};
-use syntax::{PlanError, Result, option_is_on};
+use syntax::{Result, option_is_on};
 
 pub(super) fn bind_copy(binder: &mut Binder<'_>, copy: &CopyStmt) -> Result<Planned> {
     let mut direction = match (&copy.source, copy.from) {
@@ -26,8 +27,9 @@ pub(super) fn bind_copy(binder: &mut Binder<'_>, copy: &CopyStmt) -> Result<Plan
                 && !has_instead_trigger(view, Command::Insert)
             {
                 let message = format!("cannot copy to view \"{}\"", view.name);
-                return Err(PlanError::new("42809", message)
-                    .hint("To enable copying to a view, provide an INSTEAD OF INSERT trigger."));
+                return Err(SqlError::new("42809", message).with_hint(
+                    "To enable copying to a view, provide an INSTEAD OF INSERT trigger.",
+                ));
             }
             let target = write_target(binder, name, Command::Insert)?;
             CopyDirection::From(copy_from(binder, copy, target)?)
@@ -35,9 +37,8 @@ pub(super) fn bind_copy(binder: &mut Binder<'_>, copy: &CopyStmt) -> Result<Plan
         (CopySource::Table(name), false) => {
             if let Relation::View(view) = binder.relation(name)? {
                 let message = format!("cannot copy from view \"{}\"", view.name);
-                return Err(
-                    PlanError::new("42809", message).hint("Try the COPY (SELECT ...) TO variant.")
-                );
+                return Err(SqlError::new("42809", message)
+                    .with_hint("Try the COPY (SELECT ...) TO variant."));
             }
             CopyDirection::To { query: Box::new(copy_table_to(binder, copy, name)?) }
         }
@@ -48,7 +49,7 @@ pub(super) fn bind_copy(binder: &mut Binder<'_>, copy: &CopyStmt) -> Result<Plan
                     Stmt::Query(_) => "COPY query must return rows",
                     _ => "COPY query must have a RETURNING clause",
                 };
-                return Err(PlanError::new("0A000", message));
+                return Err(SqlError::new("0A000", message));
             }
             CopyDirection::To { query: Box::new(query) }
         }
@@ -90,12 +91,12 @@ fn copy_columns(
         })?;
         if columns.contains(&ordinal) {
             let message = format!("column \"{}\" specified more than once", name.name);
-            return Err(PlanError::new("42701", message));
+            return Err(SqlError::new("42701", message));
         }
         if table.columns[ordinal].generated.is_some() {
             let message = format!("column \"{}\" is a generated column", name.name);
-            return Err(PlanError::new("42P10", message)
-                .detail("Generated columns cannot be used in COPY."));
+            return Err(SqlError::new("42P10", message)
+                .with_detail("Generated columns cannot be used in COPY."));
         }
         columns.push(ordinal);
     }
@@ -104,8 +105,8 @@ fn copy_columns(
 
 fn copy_from(binder: &mut Binder<'_>, copy: &CopyStmt, target: Target) -> Result<CopyFrom> {
     if target.policies.is_some() {
-        return Err(PlanError::new("0A000", "COPY FROM not supported with row-level security")
-            .hint("Use INSERT statements instead."));
+        return Err(SqlError::new("0A000", "COPY FROM not supported with row-level security")
+            .with_hint("Use INSERT statements instead."));
     }
     let table = target.table;
     let columns = copy_columns(binder, &copy.columns, &table)?;
@@ -122,7 +123,7 @@ fn copy_from(binder: &mut Binder<'_>, copy: &CopyStmt, target: Target) -> Result
             let level = binder.pop_level();
             if !level.subqueries.is_empty() {
                 let message = "cannot use subquery in COPY FROM WHERE condition";
-                return Err(PlanError::new("0A000", message));
+                return Err(SqlError::new("0A000", message));
             }
             Some(bound?)
         }
@@ -171,7 +172,7 @@ fn copy_table_to(
         Relation::Table(table) if table.is_partitioned() => {
             let message = format!("cannot copy from partitioned table \"{}\"", table.name);
             return Err(
-                PlanError::new("42809", message).hint("Try the COPY (SELECT ...) TO variant.")
+                SqlError::new("42809", message).with_hint("Try the COPY (SELECT ...) TO variant.")
             );
         }
         Relation::Table(table) => {
@@ -247,7 +248,7 @@ fn copy_options(
                     let message = "argument to option \"encoding\" must be a valid encoding name";
                     return Err(binder.error("22023", message, name.pos));
                 };
-                options.encoding = Some(encoding.supported().map_err(expr::ExprError::from)?);
+                options.encoding = Some(encoding.supported().map_err(SqlError::from)?);
             }
             "force_quote" => {
                 options.force_quote = Some(match value {
@@ -279,7 +280,7 @@ fn loading_option(
 ) -> Result<()> {
     let is_default = matches!(value, OptionValue::Default);
     let Some(text) = value.text().or(is_default.then_some("default")) else {
-        return Err(PlanError::new("42601", format!("{} requires a parameter", name.name)));
+        return Err(SqlError::new("42601", format!("{} requires a parameter", name.name)));
     };
     match (name.name.as_str(), text.to_ascii_lowercase().as_str()) {
         ("default", _) => options.default = Some(text.to_owned()),
@@ -306,7 +307,7 @@ fn copy_char(what: &str, value: &OptionValue) -> Result<u8> {
         Some([byte]) => Ok(*byte),
         _ => {
             let message = format!("COPY {what} must be a single one-byte character");
-            Err(PlanError::new("0A000", message))
+            Err(SqlError::new("0A000", message))
         }
     }
 }
@@ -323,7 +324,7 @@ fn copy_names(value: &OptionValue, columns: &[String], option: &Ident) -> Result
             columns.iter().position(|c| c == name).ok_or_else(|| {
                 let word = option.name.to_uppercase();
                 let message = format!("{word} column \"{name}\" not referenced by COPY");
-                PlanError::new("42P10", message)
+                SqlError::new("42P10", message)
             })
         })
         .collect()
@@ -335,7 +336,7 @@ fn check_copy_options(
     from: bool,
 ) -> Result<()> {
     let has = |name: &str| given.iter().any(|(n, _)| n.name == name);
-    let fail = |state, message: &str| Err(PlanError::new(state, message));
+    let fail = |state, message: &str| Err(SqlError::new(state, message));
     if options.format == CopyFormat::Binary {
         for name in ["delimiter", "null"] {
             if has(name) {
@@ -387,17 +388,17 @@ fn check_copy_options(
 fn reject_limit(text: &str) -> Result<u64> {
     let Ok(limit) = text.trim().parse::<i64>() else {
         let message = format!("invalid input syntax for type bigint: \"{text}\"");
-        return Err(PlanError::new("22P02", message));
+        return Err(SqlError::new("22P02", message));
     };
     if limit <= 0 {
         let message = format!("REJECT_LIMIT ({limit}) must be greater than zero");
-        return Err(PlanError::new("22023", message));
+        return Err(SqlError::new("22023", message));
     }
     Ok(limit.unsigned_abs())
 }
 
 fn check_loading_options(options: &CopyOptions, from: bool) -> Result<()> {
-    let fail = |state, message: &str| Err(PlanError::new(state, message));
+    let fail = |state, message: &str| Err(SqlError::new(state, message));
     let is_binary = options.format == CopyFormat::Binary;
     if is_binary && options.on_error != OnError::Stop {
         return fail("42601", "only ON_ERROR STOP is allowed in BINARY mode");

@@ -18,9 +18,10 @@ use plan::{
     CursorPlan, ExecutePlan, ExplainOptions, ExplainPlan, FetchPlan, MaintainedTable, OutColumn,
     Plan, Planned, PreparePlan, SessionPlan, Tag, UtilityPlan,
 };
+use sql_error::SqlError;
 use syntax::ast::{ExplainWords, Expr as Ast, Ident, ObjectName, OptionValue, Query, Stmt};
 use syntax::options::{DiscardTarget, ExplainFormat, ObjectKind, TxnPlan};
-use syntax::{PlanError, Result, option_is_on};
+use syntax::{Result, option_is_on};
 
 /// `None` for statements of other kinds.
 pub(super) fn session_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Option<Planned>> {
@@ -192,7 +193,7 @@ fn maintained_tables(
         for Ident { name, .. } in column_names {
             let refuse = |sqlstate: &'static str, why: &str| {
                 let message = format!("column \"{name}\" of relation \"{}\" {why}", table.name);
-                Err(PlanError::new(sqlstate, message))
+                Err(SqlError::new(sqlstate, message))
             };
             match table.column_named(name) {
                 None => return refuse("42703", "does not exist"),
@@ -256,7 +257,7 @@ fn bind_explain(
             | Stmt::CreateTableAs(_)
     );
     if !explainable {
-        return Err(PlanError::new("42601", "syntax error: EXPLAIN needs a plannable statement"));
+        return Err(SqlError::new("42601", "syntax error: EXPLAIN needs a plannable statement"));
     }
     let is_generic = words.options.iter().any(|(name, value)| {
         name.name == "generic_plan"
@@ -264,11 +265,11 @@ fn bind_explain(
     });
     if is_generic && options.analyze {
         let message = "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together";
-        return Err(PlanError::new("22023", message));
+        return Err(SqlError::new("22023", message));
     }
     let plan = bind_statement(binder, statement)?;
     if is_generic && !binder.resolver.params.snapshot().is_empty() {
-        return Err(PlanError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
+        return Err(SqlError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
     }
     let ty = match options.format {
         ExplainFormat::Text | ExplainFormat::Yaml => SqlType::Text,
@@ -343,7 +344,7 @@ fn constant_args(binder: &mut Binder<'_>, args: &[Ast]) -> Result<Vec<expr::Expr
     let level = binder.pop_level();
     if !level.subqueries.is_empty() {
         let message = "cannot use subquery in EXECUTE parameter";
-        return Err(PlanError::new("0A000", message));
+        return Err(SqlError::new("0A000", message));
     }
     bound
 }
@@ -364,7 +365,7 @@ fn bind_cursor(
         };
         let message = format!("{declare} ... {} is not supported", words(clause));
         let detail = format!("{kind} cursors must be READ ONLY.");
-        return Err(PlanError::new("0A000", message).detail(detail));
+        return Err(SqlError::new("0A000", message).with_detail(detail));
     }
     let scroll = if locks.is_some() { Some(false) } else { scroll };
     let limit = query.limit.as_ref();

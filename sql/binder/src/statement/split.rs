@@ -19,9 +19,10 @@ use catalog::{IndexDescriptor, Relation, TableDescriptor};
 use core_domain::{Key, NodeId, RangeId, Span};
 use datum::Datum;
 use plan::{Plan, Planned, RangesPlan, Tag};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ObjectName, SplitPoints};
 use syntax::options::ObjectKind;
-use syntax::{PlanError, Result};
 
 pub(super) fn bind_split(
     binder: &mut Binder<'_>,
@@ -46,14 +47,13 @@ pub(super) fn bind_split(
         }
     };
     if table.is_partitioned() {
-        return Err(
-            PlanError::unsupported("splitting a partitioned table").hint("Split its partitions.")
-        );
+        return Err(SqlError::unsupported("splitting a partitioned table")
+            .with_hint("Split its partitions."));
     }
     if index.is_some_and(|index| !index.is_ordered())
         && matches!(points, SplitPoints::Values(_) | SplitPoints::UnsplitValues(_))
     {
-        return Err(PlanError::unsupported("AT VALUES for an index that is not ordered"));
+        return Err(SqlError::unsupported("AT VALUES for an index that is not ordered"));
     }
     let all = Span::prefix(match index {
         Some(index) => Key::index_prefix(table.id, index.id),
@@ -70,7 +70,7 @@ pub(super) fn bind_split(
                     true => "Use SPLIT APART, or split one of its indexes.",
                     false => "Use UNSPLIT ALL, or unsplit one of its indexes.",
                 };
-                return Err(binder.error("42704", message, name.pos()).hint(hint));
+                return Err(binder.error("42704", message, name.pos()).with_hint(hint));
             };
             let keys = split_keys(binder, table, index, rows)?;
             match splits {
@@ -119,7 +119,7 @@ fn split_value(
         return Err(binder.error("0A000", "cannot use subquery in SPLIT AT", ast.pos));
     }
     if !binder.resolver.params.snapshot().is_empty() {
-        return Err(PlanError::new("42P02", "there is no parameter $1"));
+        return Err(SqlError::new("42P02", "there is no parameter $1"));
     }
     let value = assign(binder, bound, &table.columns[ordinal], ast.pos)?;
     Ok(value.eval(&[], binder.resolver.ctx)?)
@@ -127,7 +127,7 @@ fn split_value(
 
 pub(super) fn transfer_leader(range: i64, node: i64) -> Result<Planned> {
     let id = |what: &str, number: i64| {
-        let unknown = || PlanError::new("42704", format!("{what} {number} does not exist"));
+        let unknown = || SqlError::new("42704", format!("{what} {number} does not exist"));
         u64::try_from(number).map_err(|_| unknown())
     };
     let (range, node) = (RangeId(id("range", range)?), NodeId(id("node", node)?));

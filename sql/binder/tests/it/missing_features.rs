@@ -35,7 +35,7 @@ fn missing_features_are_named() {
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
     ] {
         let error = world.plan(sql).err().unwrap_or_else(|| panic!("{sql} was planned"));
-        assert_eq!(error, syntax::PlanError::unsupported(feature).at(error.position), "{sql}");
+        assert_eq!(error, sql_error::SqlError::unsupported(feature).at(error.position), "{sql}");
     }
 }
 

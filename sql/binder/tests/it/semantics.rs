@@ -39,7 +39,7 @@ fn postgresql_s_own_answers_to_binding() {
     assert!(wrong.is_empty(), "{} of {count}:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-fn bind_all(world: &World, sql: &str) -> Result<(), syntax::PlanError> {
+fn bind_all(world: &World, sql: &str) -> Result<(), sql_error::SqlError> {
     for statement in syntax::parse(sql, catalog::TABLE_OPTIONS)? {
         world.plan(&statement.text)?;
     }

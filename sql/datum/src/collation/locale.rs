@@ -1,10 +1,11 @@
 //! From the name of a locale to ICU's collator for it.
 //! <https://www.unicode.org/reports/tr35/tr35-collation.html#Setting_Options>
 
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
 use icu_collator::options::{AlternateHandling, CaseLevel, CollatorOptions, MaxVariable, Strength};
 use icu_collator::{CollatorBorrowed, CollatorPreferences};
 use icu_locale_core::Locale;
+use sql_error::{SqlError, sqlstate};
 
 /// ICU's own limit.
 const NAME_BYTES_MAX: usize = 157;
@@ -40,7 +41,7 @@ const OLDER_VALUES: [(&str, &str); 11] = [
 /// The canonical language tag, and the collator.
 pub(super) fn open(name: &str) -> Result<(String, CollatorBorrowed<'static>)> {
     let invalid =
-        || DatumError::new("22023", format!("could not open collator for locale \"{name}\""));
+        || SqlError::new("22023", format!("could not open collator for locale \"{name}\""));
     let tag = (name.len() <= NAME_BYTES_MAX).then(|| as_tag(name)).flatten();
     let locale = tag.and_then(|tag| Locale::try_from_str(&tag).ok()).ok_or_else(invalid)?;
     let mut options = CollatorOptions::default();
@@ -95,7 +96,7 @@ fn as_tag(name: &str) -> Option<String> {
     Some(tag)
 }
 
-fn missing(keyword: &str) -> DatumError {
+fn missing(keyword: &str) -> SqlError {
     let message = format!("the collation keyword \"{keyword}\" is not supported");
-    DatumError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }

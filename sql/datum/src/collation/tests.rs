@@ -62,8 +62,8 @@ fn older_locale_names_become_tags_and_bad_ones_are_refused() {
         |name: &str| Collator::new(name).map(|own| own.tag().to_owned()).map_err(|e| e.sqlstate);
     assert_eq!(open("de_DE.UTF-8").as_deref(), Ok("de-DE"));
     assert_eq!(open("@colStrength=secondary;colNumeric=yes").as_deref(), Ok("und-u-kn-ks-level2"));
-    assert_eq!(open("en-u-kr-grek-latn"), Err("0A000"));
+    assert_eq!(open("en-u-kr-grek-latn"), Err("0A000".into()));
     for bad in ["en-u-ks-level9", "no such", "en@color=red", "é", &"en-".repeat(100)] {
-        assert_eq!(open(bad), Err("22023"), "{bad}");
+        assert_eq!(open(bad), Err("22023".into()), "{bad}");
     }
 }

@@ -10,7 +10,8 @@ use super::{
 };
 use crate::calendar::{Fields, civil_from_days, days_from_civil, days_in_month};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
-use crate::{DatumError, Interval, Result, TimeZone, sqlstate};
+use crate::{Interval, Result, TimeZone};
+use sql_error::{SqlError, sqlstate};
 
 /// A day so many months later, the day of the month cut to what the month has.
 pub fn add_months(days: i64, months: i32) -> Result<i64> {
@@ -20,9 +21,9 @@ pub fn add_months(days: i64, months: i32) -> Result<i64> {
     let civil = civil_from_days(days);
     let count = i64::from(civil.year) * 12 + i64::from(civil.month) - 1 + i64::from(months);
     let year =
-        i32::try_from(count.div_euclid(12)).map_err(|_| DatumError::out_of_range("timestamp"))?;
+        i32::try_from(count.div_euclid(12)).map_err(|_| SqlError::out_of_range("timestamp"))?;
     if !(-10_000_000..=10_000_000).contains(&year) {
-        return Err(DatumError::out_of_range("timestamp"));
+        return Err(SqlError::out_of_range("timestamp"));
     }
     let month = count.rem_euclid(12) as u32 + 1;
     Ok(days_from_civil(year, month, civil.day.min(days_in_month(year, month))))
@@ -68,12 +69,12 @@ pub fn timestamptz_sub(utc: i64, interval: Interval, zone: &TimeZone) -> Result<
 /// `timestamp - timestamp`, also of timestamptz: days and time, no months.
 pub fn timestamp_diff(a: i64, b: i64) -> Result<Interval> {
     if is_timestamp_infinite(a) || is_timestamp_infinite(b) {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
             "cannot subtract infinite timestamps",
         ));
     }
-    let micros = a.checked_sub(b).ok_or_else(|| DatumError::out_of_range("interval"))?;
+    let micros = a.checked_sub(b).ok_or_else(|| SqlError::out_of_range("interval"))?;
     Interval::new(0, 0, micros).justify_hours()
 }
 
@@ -91,7 +92,7 @@ pub fn date_to_timestamp(date: i32) -> Result<i64> {
         DATE_INFINITY => Ok(TIMESTAMP_INFINITY),
         DATE_NEG_INFINITY => Ok(TIMESTAMP_NEG_INFINITY),
         days => checked_timestamp(i128::from(days) * i128::from(MICROS_PER_DAY)).map_err(|_| {
-            DatumError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range for timestamp")
+            SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "date out of range for timestamp")
         }),
     }
 }
@@ -132,7 +133,7 @@ pub fn time_add_interval(time: i64, interval: Interval) -> i64 {
 /// `age(a, b)`: the difference in years, months and days as a calendar reader counts it.
 pub fn age_timestamps(a: i64, b: i64) -> Result<Interval> {
     if is_timestamp_infinite(a) || is_timestamp_infinite(b) {
-        return Err(DatumError::out_of_range("timestamp"));
+        return Err(SqlError::out_of_range("timestamp"));
     }
     let negative = a < b;
     let (late, early) = (Fields::from_timestamp(a.max(b)), Fields::from_timestamp(a.min(b)));
@@ -150,7 +151,7 @@ pub fn age_timestamps(a: i64, b: i64) -> Result<Interval> {
         months -= 1;
     }
     let result = Interval::new(
-        i32::try_from(months).map_err(|_| DatumError::out_of_range("interval"))?,
+        i32::try_from(months).map_err(|_| SqlError::out_of_range("interval"))?,
         days as i32,
         time,
     );
@@ -168,17 +169,17 @@ pub fn date_bin(stride: Interval, ts: i64, origin: i64) -> Result<i64> {
         return Ok(ts);
     }
     if is_timestamp_infinite(origin) {
-        return Err(DatumError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
     }
     if stride.months != 0 {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             "timestamps cannot be binned into intervals containing months or years",
         ));
     }
     let width = i128::from(stride.days) * i128::from(MICROS_PER_DAY) + i128::from(stride.micros);
     if width <= 0 {
-        return Err(DatumError::new(
+        return Err(SqlError::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
             "stride must be greater than zero",
         ));

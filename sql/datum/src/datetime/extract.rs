@@ -6,7 +6,8 @@ use super::{
 };
 use crate::calendar::{Fields, day_of_week, day_of_year, iso_week, julian_day};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_SECOND};
-use crate::{DatumError, Interval, Numeric, Result, SqlType, TimeZone, sqlstate};
+use crate::{Interval, Numeric, Result, SqlType, TimeZone};
+use sql_error::{SqlError, sqlstate};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Field {
@@ -67,15 +68,15 @@ impl Field {
         })
     }
 
-    pub(super) fn not_recognized(lower: &str, ty: &SqlType) -> DatumError {
-        DatumError::new(
+    pub(super) fn not_recognized(lower: &str, ty: &SqlType) -> SqlError {
+        SqlError::new(
             sqlstate::INVALID_PARAMETER_VALUE,
             format!("unit \"{lower}\" not recognized for type {}", ty.sql_name()),
         )
     }
 
-    pub(super) fn not_supported(lower: &str, ty: &SqlType) -> DatumError {
-        DatumError::new(
+    pub(super) fn not_supported(lower: &str, ty: &SqlType) -> SqlError {
+        SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             format!("unit \"{lower}\" not supported for type {}", ty.sql_name()),
         )

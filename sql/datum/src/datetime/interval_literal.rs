@@ -5,8 +5,9 @@ use super::literal::fraction_micros;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::interval_fields::{self, IntervalField};
-use crate::{DatumError, Interval, IntervalStyle, Result, sqlstate};
+use crate::{Interval, IntervalStyle, Result};
 use metering::Metered;
+use sql_error::{SqlError, sqlstate};
 
 /// `typmod` only says what bare numbers mean here; [`crate::typmod::apply`] cuts the result.
 pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
@@ -32,8 +33,8 @@ pub fn parse_interval_in(style: IntervalStyle, input: &str, typmod: i32) -> Resu
     }
 }
 
-fn overflow(input: &str) -> DatumError {
-    DatumError::new(
+fn overflow(input: &str) -> SqlError {
+    SqlError::new(
         sqlstate::INTERVAL_FIELD_OVERFLOW,
         format!("interval field value out of range: \"{input}\""),
     )
@@ -460,7 +461,7 @@ mod tests {
         let mut out = String::new();
         match parse_interval(text, -1) {
             Ok(interval) => format_interval(interval, &TypeContext::default(), &mut out),
-            Err(error) => out = error.message,
+            Err(error) => out = error.message.clone(),
         }
         out
     }

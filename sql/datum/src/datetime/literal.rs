@@ -9,8 +9,9 @@ use super::{
 use crate::blanks::TrimBlanks;
 use crate::calendar::{civil_from_days, days_from_civil, days_from_julian, days_in_month};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
-use crate::{DateOrder, DatumError, Result, TimeZone, TypeContext, sqlstate};
+use crate::{DateOrder, Result, TimeZone, TypeContext};
 use metering::Metered;
+use sql_error::{SqlError, sqlstate};
 
 pub fn parse_date(input: &str, ctx: &TypeContext) -> Result<i32> {
     if let Some(days) = plain_date(input.as_bytes()) {
@@ -25,10 +26,7 @@ pub fn parse_date(input: &str, ctx: &TypeContext) -> Result<i32> {
         None => literal.date.ok_or_else(|| bad_format("date", input))?,
     };
     checked_date(days).map_err(|_| {
-        DatumError::new(
-            sqlstate::DATETIME_FIELD_OVERFLOW,
-            format!("date out of range: \"{input}\""),
-        )
+        SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, format!("date out of range: \"{input}\""))
     })
 }
 
@@ -87,7 +85,7 @@ fn in_range(days: i64, time: i64, offset: i32, input: &str) -> Result<i64> {
     let micros = i128::from(days) * i128::from(MICROS_PER_DAY) + i128::from(time)
         - i128::from(offset) * i128::from(MICROS_PER_SECOND);
     checked_timestamp(micros).map_err(|_| {
-        DatumError::new(
+        SqlError::new(
             sqlstate::DATETIME_FIELD_OVERFLOW,
             format!("timestamp out of range: \"{input}\""),
         )
@@ -98,22 +96,22 @@ fn local_today(ctx: &TypeContext) -> i64 {
     ctx.timezone.to_local(ctx.now).div_euclid(MICROS_PER_DAY)
 }
 
-pub(super) fn bad_format(type_name: &str, input: &str) -> DatumError {
-    DatumError::new(
+pub(super) fn bad_format(type_name: &str, input: &str) -> SqlError {
+    SqlError::new(
         sqlstate::INVALID_DATETIME_FORMAT,
         format!("invalid input syntax for type {type_name}: \"{input}\""),
     )
 }
 
-fn field_overflow(input: &str) -> DatumError {
-    DatumError::new(
+fn field_overflow(input: &str) -> SqlError {
+    SqlError::new(
         sqlstate::DATETIME_FIELD_OVERFLOW,
         format!("date/time field value out of range: \"{input}\""),
     )
 }
 
 /// Month or day out of range: the order of the fields may be to blame.
-fn order_overflow(input: &str) -> DatumError {
+fn order_overflow(input: &str) -> SqlError {
     field_overflow(input).with_hint("Perhaps you need a different \"datestyle\" setting.")
 }
 
@@ -230,7 +228,7 @@ impl Literal {
 }
 
 impl Reader<'_> {
-    fn bad(&self) -> DatumError {
+    fn bad(&self) -> SqlError {
         bad_format(self.type_name, self.input)
     }
 
@@ -543,7 +541,7 @@ impl Reader<'_> {
         self.zone = Some(match TimeZone::lookup_abbreviation_first(word) {
             Some(zone) => zone,
             None if word.contains('/') => {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_PARAMETER_VALUE,
                     format!("time zone \"{lower}\" not recognized"),
                 ));
@@ -572,7 +570,7 @@ impl Reader<'_> {
         }
         let [hours, minutes, seconds] = parts;
         if hours > 15 || minutes > 59 || seconds > 59 {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_TIME_ZONE_DISPLACEMENT,
                 format!("time zone displacement out of range: \"{}\"", self.input),
             ));
@@ -648,7 +646,7 @@ impl Reader<'_> {
         }
         // The widest date ends in 5874898; this keeps the arithmetic from overflowing.
         if year > 5_874_898 {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::DATETIME_FIELD_OVERFLOW,
                 format!(
                     "{} out of range: \"{}\"",

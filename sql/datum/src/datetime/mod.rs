@@ -67,7 +67,7 @@ pub fn is_date_infinite(date: i32) -> bool {
 pub fn checked_timestamp(micros: i128) -> crate::Result<i64> {
     match i64::try_from(micros) {
         Ok(ts) if (TIMESTAMP_MIN..TIMESTAMP_END).contains(&ts) => Ok(ts),
-        _ => Err(crate::DatumError::out_of_range("timestamp")),
+        _ => Err(sql_error::SqlError::out_of_range("timestamp")),
     }
 }
 
@@ -75,6 +75,6 @@ pub fn checked_timestamp(micros: i128) -> crate::Result<i64> {
 pub fn checked_date(days: i64) -> crate::Result<i32> {
     match i32::try_from(days) {
         Ok(date) if (DATE_MIN..=DATE_MAX).contains(&date) => Ok(date),
-        _ => Err(crate::DatumError::out_of_range("date")),
+        _ => Err(sql_error::SqlError::out_of_range("date")),
     }
 }

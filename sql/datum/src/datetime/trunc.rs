@@ -6,7 +6,8 @@ use super::{
 };
 use crate::calendar::{Fields, days_from_civil, iso_week};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
-use crate::{DatumError, Interval, Result, SqlType, TimeZone, sqlstate};
+use crate::{Interval, Result, SqlType, TimeZone};
+use sql_error::{SqlError, sqlstate};
 
 pub fn date_trunc_timestamp(unit: &str, ts: i64) -> Result<i64> {
     trunc_local(unit, ts, &SqlType::Timestamp)
@@ -88,7 +89,7 @@ pub fn date_trunc_interval(unit: &str, interval: Interval) -> Result<Interval> {
         Field::Century => to_months(1200),
         Field::Millennium => to_months(12_000),
         Field::Week => {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 "unit \"week\" not supported for type interval",
             )

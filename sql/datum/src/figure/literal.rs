@@ -2,7 +2,8 @@
 
 use super::{Figure, FigureType, Line, Point, Rectangle, Segment};
 use crate::blanks::{TrimBlanks, is_blank};
-use crate::{DatumError, Result, TypeContext, float, sqlstate};
+use crate::{Result, TypeContext, float};
+use sql_error::{SqlError, sqlstate};
 
 impl Figure {
     pub(crate) fn parse(ty: FigureType, input: &str) -> Result<Self> {
@@ -67,14 +68,14 @@ impl<'a> Scanner<'a> {
         let end = self.rest.find(|c| is_blank(c) || ",()[]<>{}".contains(c));
         let (digits, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
         self.rest = rest.trim_start_blanks();
-        float::parse_f64(digits).map_err(|error| match error.sqlstate {
+        float::parse_f64(digits).map_err(|error| match error.sqlstate.as_str() {
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE => error,
             _ => self.invalid(),
         })
     }
 
-    fn invalid(&self) -> DatumError {
-        DatumError::invalid_syntax(self.type_name, self.input)
+    fn invalid(&self) -> SqlError {
+        SqlError::invalid_syntax(self.type_name, self.input)
     }
 
     fn figure(&mut self, ty: FigureType) -> Result<Figure> {
@@ -134,7 +135,7 @@ impl<'a> Scanner<'a> {
     fn line(&mut self) -> Result<Line> {
         let invalid = |why: &str| {
             let message = format!("invalid line specification: {why}");
-            Err(DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message))
+            Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message))
         };
         if !self.accept('{') {
             let segment = self.segment()?;

@@ -17,8 +17,9 @@ mod plane;
 pub(crate) use literal::Scanner;
 pub use plane::{Line, Point, Rectangle, Segment, is_close};
 
+use crate::Result;
 use crate::reader::Reader;
-use crate::{DatumError, Result, sqlstate};
+use sql_error::{SqlError, sqlstate};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FigureType {
@@ -135,7 +136,7 @@ impl Figure {
     pub(crate) fn read(ty: FigureType, r: &mut Reader<'_>) -> Result<Self> {
         let invalid = |what: &str| {
             let message = format!("invalid {what} in external \"{}\" value", ty.name());
-            DatumError::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
+            SqlError::new(sqlstate::INVALID_BINARY_REPRESENTATION, message)
         };
         let point = |r: &mut Reader<'_>| Ok(Point { x: r.f64()?, y: r.f64()? });
         let points = |r: &mut Reader<'_>| match r.count()? {

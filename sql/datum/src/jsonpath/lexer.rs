@@ -1,6 +1,7 @@
 //! The tokens of a path. Strings and their escapes follow JavaScript.
 
-use crate::{DatumError, Numeric, Result, sqlstate};
+use crate::{Numeric, Result};
+use sql_error::{SqlError, sqlstate};
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Token {
@@ -49,12 +50,12 @@ impl<'a> Lexer<'a> {
     }
 
     /// A syntax error at the latest token.
-    pub fn error(&self, what: &str) -> DatumError {
+    pub fn error(&self, what: &str) -> SqlError {
         let message = match self.token_text() {
             "" => format!("{what} at end of jsonpath input"),
             token => format!("{what} at or near \"{token}\" of jsonpath input"),
         };
-        DatumError::new(sqlstate::SYNTAX_ERROR, message)
+        SqlError::new(sqlstate::SYNTAX_ERROR, message)
     }
 
     pub fn next_token(&mut self) -> Result<Token> {
@@ -95,7 +96,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn error_at_end(&mut self, what: &str) -> DatumError {
+    fn error_at_end(&mut self, what: &str) -> SqlError {
         (self.token_start, self.rest) = ("", "");
         self.error(what)
     }
@@ -140,7 +141,7 @@ impl<'a> Lexer<'a> {
         self.digits += number.digits_before_point().max(0);
         if self.digits > DIGITS_MAX {
             let message = format!("the numbers in a jsonpath have more than {DIGITS_MAX} digits");
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         Ok(Token::Number(number))
     }
@@ -184,11 +185,11 @@ impl<'a> Lexer<'a> {
         match char::from_u32(code) {
             Some('\0') => {
                 let message = "unsupported Unicode escape sequence";
-                Err(DatumError::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
+                Err(SqlError::new(sqlstate::UNTRANSLATABLE_CHARACTER, message)
                     .with_detail("\\u0000 cannot be converted to text."))
             }
             Some(c) => Ok(c),
-            None => Err(DatumError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode code point")),
+            None => Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid Unicode code point")),
         }
     }
 
@@ -196,7 +197,7 @@ impl<'a> Lexer<'a> {
     fn code_point(&mut self) -> Result<u32> {
         let invalid = |detail: &str| {
             let message = "invalid input syntax for type jsonpath";
-            DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
+            SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         };
         let unpaired = || invalid("Unicode low surrogate must follow a high surrogate.");
         match self.code_unit()? {

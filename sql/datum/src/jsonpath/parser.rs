@@ -8,7 +8,8 @@ use super::{
     Arithmetic, Comparison, Conversion, JsonPath, LEVEL_LAST, Method, Node, Precedence, Predicate,
     Step,
 };
-use crate::{DatumError, Jsonb, Result, sqlstate};
+use crate::{Jsonb, Result};
+use sql_error::{SqlError, sqlstate};
 
 /// The deepest nesting of operators and brackets. Everything that reads the tree recurses.
 const DEPTH_MAX: usize = 100;
@@ -21,12 +22,12 @@ impl JsonPath {
     pub fn parse(input: &str) -> Result<Self> {
         if input.len() > SOURCE_BYTES_MAX {
             let message = format!("a jsonpath is longer than {SOURCE_BYTES_MAX} bytes");
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let mut lexer = Lexer::new(input);
         let token = lexer.next_token()?;
         if token == Token::End {
-            return Err(DatumError::invalid_syntax("jsonpath", input));
+            return Err(SqlError::invalid_syntax("jsonpath", input));
         }
         let mut parser = Parser {
             lexer,
@@ -85,7 +86,7 @@ impl Parser<'_> {
     fn grow(&mut self) -> Result<()> {
         self.height += 1;
         if self.height > DEPTH_MAX {
-            return Err(DatumError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new("54001", "stack depth limit exceeded"));
         }
         Ok(())
     }
@@ -191,7 +192,7 @@ impl Parser<'_> {
     }
 
     fn primary(&mut self) -> Result<Node> {
-        let misplaced = |message| Err(DatumError::new(sqlstate::SYNTAX_ERROR, message));
+        let misplaced = |message| Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
         let node = match &self.token {
             Token::Symbol("$") => Node::Root,
             Token::Symbol("@") if self.filters > 0 => Node::Current,
@@ -378,7 +379,7 @@ impl Parser<'_> {
         if self.accept_word(keyword)? { Ok(()) } else { Err(self.unexpected()) }
     }
 
-    fn unexpected(&self) -> DatumError {
+    fn unexpected(&self) -> SqlError {
         self.lexer.error("syntax error")
     }
 }
@@ -395,11 +396,11 @@ fn regex_flags(letters: &str) -> Result<Box<str>> {
     if let Some(unknown) = letters.chars().find(|letter| !KNOWN.contains(*letter)) {
         let detail = format!("Unrecognized flag character \"{unknown}\" in LIKE_REGEX predicate.");
         let message = "invalid input syntax for type jsonpath";
-        return Err(DatumError::new(sqlstate::SYNTAX_ERROR, message).with_detail(detail));
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message).with_detail(detail));
     }
     if letters.contains('x') && !letters.contains('q') {
         let message = "XQuery \"x\" flag (expanded regular expressions) is not implemented";
-        return Err(DatumError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     Ok(KNOWN.chars().filter(|letter| letters.contains(*letter)).collect())
 }
@@ -411,11 +412,11 @@ mod tests {
     #[test]
     fn oversized_paths_are_refused() {
         let state = |text: String| JsonPath::parse(&text).err().map(|error| error.sqlstate);
-        assert_eq!(state("(".repeat(100_000)), Some("54001"));
-        assert_eq!(state("-".repeat(100_000)), Some("54001"));
-        assert_eq!(state("1 + ".repeat(DEPTH_MAX) + "1"), Some("54001"));
-        assert_eq!(state(" ".repeat(SOURCE_BYTES_MAX) + "1"), Some("54000"));
-        assert_eq!(state(format!("$[{}0]", "1e100000,".repeat(100))), Some("54000"));
+        assert_eq!(state("(".repeat(100_000)), Some("54001".into()));
+        assert_eq!(state("-".repeat(100_000)), Some("54001".into()));
+        assert_eq!(state("1 + ".repeat(DEPTH_MAX) + "1"), Some("54001".into()));
+        assert_eq!(state(" ".repeat(SOURCE_BYTES_MAX) + "1"), Some("54000".into()));
+        assert_eq!(state(format!("$[{}0]", "1e100000,".repeat(100))), Some("54000".into()));
         assert_eq!(state("$ == 1 || ".repeat(10_000) + "$ == 2"), None);
     }
 }

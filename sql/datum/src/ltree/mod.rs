@@ -6,7 +6,8 @@ mod pattern;
 
 pub use pattern::{LabelPattern, PathPattern};
 
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
 const LABEL_CHARS_MAX: usize = 1000;
 const LABELS_MAX: usize = 65_535;
@@ -30,15 +31,15 @@ pub fn check(path: &str) -> Result<()> {
                 true => "ltree syntax error".to_owned(),
                 false => format!("ltree syntax error at character {}", position + valid),
             };
-            return Err(DatumError::new(sqlstate::SYNTAX_ERROR, message));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
         }
         if valid > LABEL_CHARS_MAX {
-            return Err(DatumError::new("42622", "label string is too long"));
+            return Err(SqlError::new("42622", "label string is too long"));
         }
         if at == LABELS_MAX {
             let message =
                 format!("number of ltree labels exceeds the maximum allowed ({LABELS_MAX})");
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         position += valid + 1;
     }

@@ -1,7 +1,8 @@
 //! `lquery`, such as `Top.*{0,2}.sport*@.!football|tennis{1,}`, and the patterns of single labels that `ltxtquery` also has.
 
 use super::{LABEL_CHARS_MAX, LABELS_MAX, is_label_char};
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 use std::fmt;
 
 pub struct PathPattern<'a> {
@@ -35,10 +36,10 @@ impl<'a> PathPattern<'a> {
         if input.split('.').count() > LABELS_MAX {
             let message =
                 format!("number of lquery items exceeds the maximum allowed ({LABELS_MAX})");
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let levels = input.split('.').map(Level::parse).collect::<Option<_>>();
-        let invalid = || DatumError::new(sqlstate::SYNTAX_ERROR, "lquery syntax error");
+        let invalid = || SqlError::new(sqlstate::SYNTAX_ERROR, "lquery syntax error");
         Ok(Self { levels: levels.ok_or_else(invalid)? })
     }
 

@@ -9,10 +9,11 @@ use super::round::div_round;
 use super::{
     Numeric, PRECISION_MAX, Repr, SCALE_MAX, SIGNIFICANT_DIGITS_MIN, WEIGHT_DIGITS_MAX, pow10,
 };
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
-pub(crate) fn overflow() -> DatumError {
-    DatumError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
+pub(crate) fn overflow() -> SqlError {
+    SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value overflows numeric format")
 }
 
 /// Where a number's leading group of four decimal digits stands, counted from the point, and that group: PostgreSQL
@@ -170,7 +171,7 @@ impl Numeric {
             (true, false) => Ok(Numeric::ZERO),
             (false, false) => Ok(Numeric::NAN),
             (false, true) => match other.signum().unwrap_or(0) {
-                0 => Err(DatumError::division_by_zero()),
+                0 => Err(SqlError::division_by_zero()),
                 sign => Ok(signed_infinity(sign * self.signum().unwrap_or(0))),
             },
         }
@@ -179,7 +180,7 @@ impl Numeric {
     /// The quotient of finite numbers, rounded to `scale` digits.
     pub fn div_to_scale(&self, other: &Numeric, scale: u32) -> Result<Numeric> {
         if other.is_zero() {
-            return Err(DatumError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         if let (Some((a, s)), Some((b, t))) = (self.to_i128_parts(), other.to_i128_parts()) {
             // a/10^s ÷ b/10^t × 10^scale = a × 10^(scale + t - s) ÷ b
@@ -211,7 +212,7 @@ impl Numeric {
             return self.div(other);
         }
         if other.is_zero() {
-            return Err(DatumError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         match aligned(self, other) {
             Some((a, b, _)) => Ok(Numeric::from_bigint(a / b, 0)),
@@ -225,7 +226,7 @@ impl Numeric {
             return Ok(Numeric::NAN);
         }
         if other.is_zero() {
-            return Err(DatumError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         if self.is_infinite() {
             return Ok(Numeric::NAN);

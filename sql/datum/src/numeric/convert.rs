@@ -4,7 +4,8 @@ use num_bigint::BigInt;
 use num_traits::ToPrimitive;
 
 use super::Numeric;
-use crate::{DatumError, Result, float, sqlstate};
+use crate::{Result, float};
+use sql_error::{SqlError, sqlstate};
 
 macro_rules! numeric_from_integer {
     ($($int:ty),*) => {
@@ -100,10 +101,10 @@ impl Numeric {
     /// Rounds half away from zero.
     fn to_integer<T>(&self, name: &str, fit: impl Fn(&BigInt) -> Option<T>) -> Result<T> {
         match self.round(0).to_parts() {
-            Some((mantissa, _)) => fit(&mantissa).ok_or_else(|| DatumError::out_of_range(name)),
+            Some((mantissa, _)) => fit(&mantissa).ok_or_else(|| SqlError::out_of_range(name)),
             None => {
                 let what = if self.is_nan() { "NaN" } else { "infinity" };
-                Err(DatumError::new(
+                Err(SqlError::new(
                     sqlstate::FEATURE_NOT_SUPPORTED,
                     format!("cannot convert {what} to {name}"),
                 ))
@@ -120,8 +121,8 @@ impl Numeric {
     }
 }
 
-fn out_of_float_range(n: &Numeric, name: &str) -> DatumError {
-    DatumError::new(
+fn out_of_float_range(n: &Numeric, name: &str) -> SqlError {
+    SqlError::new(
         sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
         format!("\"{n}\" is out of range for type {name}"),
     )

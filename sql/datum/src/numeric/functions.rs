@@ -9,7 +9,8 @@ use num_traits::{One, Signed, Zero};
 use super::arithmetic::{checked, leading_digits, leading_group, overflow, to_i64_exact};
 use super::round::div_round;
 use super::{Numeric, PRECISION_MAX, SIGNIFICANT_DIGITS_MIN, WEIGHT_DIGITS_MAX, pow10};
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
 const GUARD_DIGITS: u32 = 16;
 /// Beyond this decimal exponent `exp` and powers of fractions overflow or vanish.
@@ -25,7 +26,7 @@ impl Numeric {
         match self.signum() {
             None => return Ok(Numeric::NAN),
             Some(-1) => {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::INVALID_ARGUMENT_FOR_POWER,
                     "cannot take square root of a negative number",
                 ));
@@ -93,7 +94,7 @@ impl Numeric {
         let digits = scale + GUARD_DIGITS + ln_weight(self).unsigned_abs() as u32;
         let (top, bottom) = (ln_fixed(n, digits), ln_fixed(self, digits));
         if bottom.is_zero() {
-            return Err(DatumError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         let (top, bottom) = if bottom.is_negative() { (-top, -bottom) } else { (top, bottom) };
         Ok(from_fixed(&div_round(&(top * pow10(digits)), &bottom), digits, scale))
@@ -102,7 +103,7 @@ impl Numeric {
     /// Errors for zero and negative numbers; an early answer for NaN and infinity.
     fn log_domain(&self) -> Result<Option<Numeric>> {
         let error = |what: &str| {
-            DatumError::new(
+            SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_LOGARITHM,
                 format!("cannot take logarithm of {what}"),
             )
@@ -123,7 +124,7 @@ impl Numeric {
         }
         let integer = to_i64_exact(exponent);
         if self.is_zero() && exponent.is_negative() {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER,
                 "zero raised to a negative power is undefined",
             ));
@@ -133,7 +134,7 @@ impl Numeric {
         }
         let whole = exponent.trunc(0) == *exponent;
         if self.is_negative() && !whole {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER,
                 "a negative number raised to a non-integer power yields a complex result",
             ));
@@ -220,7 +221,7 @@ impl Numeric {
         }
         let magnitude = self.abs().cmp(&Numeric::ONE);
         if self.is_zero() && exponent.is_negative() {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER,
                 "zero raised to a negative power is undefined",
             ));
@@ -241,7 +242,7 @@ impl Numeric {
             return Ok(Numeric::INFINITY);
         }
         if exponent.trunc(0) != *exponent {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::INVALID_ARGUMENT_FOR_POWER,
                 "a negative number raised to a non-integer power yields a complex result",
             ));
@@ -253,7 +254,7 @@ impl Numeric {
     /// `factorial(n)`.
     pub fn factorial(n: i64) -> Result<Numeric> {
         if n < 0 {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
                 "factorial of a negative number is undefined",
             ));

@@ -8,14 +8,15 @@ use num_traits::Signed;
 
 use super::arithmetic::{checked, overflow};
 use super::{Numeric, Repr, SCALE_MAX, WEIGHT_DIGITS_MAX, pow10};
+use crate::Result;
 use crate::blanks::TrimBlanks;
-use crate::{DatumError, Result};
+use sql_error::SqlError;
 
 impl FromStr for Numeric {
-    type Err = DatumError;
+    type Err = SqlError;
 
     fn from_str(input: &str) -> Result<Numeric> {
-        let invalid = || DatumError::invalid_syntax("numeric", input);
+        let invalid = || SqlError::invalid_syntax("numeric", input);
         let trimmed = input.trim_blanks();
         let (negative, body) = match trimmed.as_bytes().first() {
             Some(b'-') => (true, &trimmed[1..]),
@@ -76,7 +77,7 @@ fn assemble(negative: bool, whole: &str, fraction: &str, exponent: i64) -> Resul
     let magnitude: BigInt = if significant.is_empty() {
         BigInt::ZERO
     } else {
-        significant.parse().map_err(|_| DatumError::invalid_syntax("numeric", &digits))?
+        significant.parse().map_err(|_| SqlError::invalid_syntax("numeric", &digits))?
     };
     let mut mantissa = if negative { -magnitude } else { magnitude };
     if scale < 0 && !significant.is_empty() {

@@ -1,6 +1,7 @@
 //! `regconfig` and `regdictionary`. All configurations and dictionaries are built in, so names need no catalog.
 
-use crate::{DatumError, Result, sqlstate};
+use crate::Result;
+use sql_error::{SqlError, sqlstate};
 
 /// Rows store OIDs, which follow from the positions here: only append.
 #[rustfmt::skip]
@@ -117,8 +118,8 @@ fn folded(input: &str) -> String {
     input.splitn(3, '.').map(str::trim).map(fold).collect::<Vec<_>>().join(".")
 }
 
-fn missing(kind: &str, name: &str) -> DatumError {
-    DatumError::new(
+fn missing(kind: &str, name: &str) -> SqlError {
+    SqlError::new(
         sqlstate::UNDEFINED_OBJECT,
         format!("text search {kind} \"{name}\" does not exist"),
     )

@@ -1,15 +1,16 @@
 //! Text input of `tsvector` and `tsquery`, which quote their words alike.
 
 use super::{Operator, Position, QueryBuilder, Term, TsQuery, TsVector, weight_of};
+use crate::Result;
 use crate::blanks::is_wide_blank;
-use crate::{DatumError, Result, sqlstate};
+use sql_error::{SqlError, sqlstate};
 use std::rc::Rc;
 
 /// Reads the syntax of `tsquery`. `operand` says what each term becomes: the empty query for a stop word.
 ///
 /// # Errors
 /// 42601 for bad syntax, and those of [`TsQuery::join`].
-pub fn parse_query_with<E: From<DatumError>>(
+pub fn parse_query_with<E: From<SqlError>>(
     input: &str,
     mut operand: impl FnMut(Term) -> Result<TsQuery, E>,
 ) -> Result<TsQuery, E> {
@@ -113,7 +114,7 @@ impl Scanner<'_> {
             match self.take(|c| (is_quoted || !ends(c)).then_some(c)) {
                 Some('\\') => word.push(self.take(Some).ok_or_else(|| {
                     let message = format!("there is no escaped character: \"{}\"", self.input);
-                    DatumError::new(sqlstate::SYNTAX_ERROR, message)
+                    SqlError::new(sqlstate::SYNTAX_ERROR, message)
                 })?),
                 Some('\'') if is_quoted && !self.eat("'") => break,
                 Some(c) => word.push(c),
@@ -166,12 +167,12 @@ impl Scanner<'_> {
             .ok_or_else(|| self.syntax_error())
     }
 
-    fn syntax_error(&self) -> DatumError {
+    fn syntax_error(&self) -> SqlError {
         self.error("syntax error")
     }
 
-    fn error(&self, problem: &str) -> DatumError {
-        DatumError::new(
+    fn error(&self, problem: &str) -> SqlError {
+        SqlError::new(
             sqlstate::SYNTAX_ERROR,
             format!("{problem} in {}: \"{}\"", self.type_name, self.input),
         )

@@ -9,8 +9,9 @@
 //! | `<N>` | 02 04, N as u16 big endian |
 
 use super::{TOTAL_BYTES_MAX, WEIGHT_LETTERS, WORD_BYTES_MAX, literal};
+use crate::Result;
 use crate::reader::{Reader, bad_format};
-use crate::{DatumError, Result, sqlstate};
+use sql_error::{SqlError, sqlstate};
 use std::fmt::Write as _;
 
 /// Queries are walked by recursion.
@@ -84,7 +85,7 @@ impl Operator {
         let valid = u16::try_from(distance).ok().filter(|own| *own <= Self::DISTANCE_MAX);
         valid.map(Self::Phrase).ok_or_else(|| {
             let message = "distance in phrase operator must be an integer value between zero and 16384 inclusive";
-            DatumError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
         })
     }
 
@@ -111,7 +112,7 @@ impl TsQuery {
     pub fn term(term: Term) -> Result<Self> {
         if term.word.len() > WORD_BYTES_MAX {
             let message = format!("word is too long in tsquery: \"{}\"", term.word);
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
         }
         Ok(Self {
             nodes: 1,
@@ -250,7 +251,7 @@ impl TsQuery {
         metering::step();
         Self::check_depth(self.depth)?;
         if self.word_bytes.max(self.nodes) > TOTAL_BYTES_MAX {
-            return Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "tsquery is too large"));
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "tsquery is too large"));
         }
         Ok(self)
     }
@@ -259,7 +260,7 @@ impl TsQuery {
         if depth <= DEPTH_MAX {
             return Ok(());
         }
-        Err(DatumError::new("54001", "stack depth limit exceeded")
+        Err(SqlError::new("54001", "stack depth limit exceeded")
             .with_detail(format!("A tsquery can have {DEPTH_MAX} levels of operators.")))
     }
 }

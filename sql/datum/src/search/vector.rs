@@ -9,10 +9,11 @@
 //! | position | u16 big endian: the weight in the two highest bits, then the word's number |
 
 use super::{TOTAL_BYTES_MAX, Term, WEIGHT_LETTERS, WORD_BYTES_MAX, literal};
+use crate::Result;
 use crate::reader::{Reader, bad_format};
 use crate::varint::{push_varint, read_sized};
-use crate::{DatumError, Result, sqlstate};
 use metering::Metered;
+use sql_error::{SqlError, sqlstate};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -201,5 +202,5 @@ fn check_length(problem: &str, bytes: usize, bytes_max: usize) -> Result<()> {
         return Ok(());
     }
     let message = format!("{problem} ({bytes} bytes, max {bytes_max} bytes)");
-    Err(DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
+    Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
 }

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use crate::blanks::{TrimBlanks, is_blank};
-use crate::{
-    ArrayDim, ArrayValue, ColumnType, Datum, DatumError, Result, SqlType, TypeContext, sqlstate,
-};
+use crate::{ArrayDim, ArrayValue, ColumnType, Datum, Result, SqlType, TypeContext};
+use sql_error::{SqlError, sqlstate};
 
 /// Most dimensions of an array (`MAXDIM`).
 const DIMS_MAX: usize = 6;
@@ -60,8 +59,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn malformed(&self, detail: &str) -> DatumError {
-        DatumError::new(
+    fn malformed(&self, detail: &str) -> SqlError {
+        SqlError::new(
             sqlstate::INVALID_TEXT_REPRESENTATION,
             format!("malformed array literal: \"{}\"", self.input),
         )
@@ -96,14 +95,14 @@ impl Reader<'_> {
             };
             let (lower, upper) = (parse(lower)?, parse(upper)?);
             if upper < lower {
-                return Err(DatumError::new(
+                return Err(SqlError::new(
                     sqlstate::ARRAY_SUBSCRIPT_ERROR,
                     "upper bound cannot be less than lower bound",
                 ));
             }
             let length = i64::from(upper) - i64::from(lower) + 1;
             let length = i32::try_from(length).map_err(|_| {
-                DatumError::new(
+                SqlError::new(
                     sqlstate::PROGRAM_LIMIT_EXCEEDED,
                     "array size exceeds the maximum allowed (134217727)",
                 )
@@ -124,7 +123,7 @@ impl Reader<'_> {
     /// At an opening brace.
     fn braces(&mut self, depth: usize) -> Result<()> {
         if depth >= DIMS_MAX {
-            return Err(DatumError::new(
+            return Err(SqlError::new(
                 sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!(
                     "number of array dimensions ({}) exceeds the maximum allowed ({DIMS_MAX})",
@@ -184,7 +183,7 @@ impl Reader<'_> {
         }
     }
 
-    fn uneven(&self) -> DatumError {
+    fn uneven(&self) -> SqlError {
         self.malformed("Multidimensional arrays must have sub-arrays with matching dimensions.")
     }
 

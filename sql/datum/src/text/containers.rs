@@ -6,7 +6,8 @@
 use std::fmt::Write as _;
 
 use crate::blanks::is_blank;
-use crate::{ArrayDim, ArrayValue, Datum, DatumError, RecordValue, SqlType, TypeContext};
+use crate::{ArrayDim, ArrayValue, Datum, RecordValue, SqlType, TypeContext};
+use sql_error::SqlError;
 
 /// As in PostgreSQL.
 const TEXT_BYTES_MAX: usize = 0x3fff_ffff;
@@ -25,7 +26,7 @@ pub(super) fn is_container(value: &Datum, ty: &SqlType) -> bool {
     }
 }
 
-pub(super) fn format<E: From<DatumError>>(
+pub(super) fn format<E: From<SqlError>>(
     value: &Datum,
     ty: &SqlType,
     ctx: &TypeContext,
@@ -41,7 +42,7 @@ pub(super) fn format<E: From<DatumError>>(
 
 /// Adds the quotes and backslashes that are certain to be in the text, so that an excess is found before memory is filled.
 /// `escape_bytes` is what each becomes where `value` stands.
-fn measure<E: From<DatumError>>(
+fn measure<E: From<SqlError>>(
     value: &Datum,
     escape_bytes: usize,
     bytes: &mut usize,
@@ -72,8 +73,8 @@ fn is_escaped(byte: &u8) -> bool {
     matches!(byte, b'"' | b'\\')
 }
 
-fn too_long() -> DatumError {
-    DatumError::new("54000", "the text of an array or a record can have at most 1 GiB")
+fn too_long() -> SqlError {
+    SqlError::new("54000", "the text of an array or a record can have at most 1 GiB")
 }
 
 #[derive(Clone, Copy)]
@@ -103,7 +104,7 @@ struct Writer<'a, 'p, E> {
     quoted: Vec<Container>,
 }
 
-impl<E: From<DatumError>> Writer<'_, '_, E> {
+impl<E: From<SqlError>> Writer<'_, '_, E> {
     fn value(&mut self, value: &Datum, ty: &SqlType) -> Result<(), E> {
         match value {
             Datum::Array(array) if is_container(value, ty) => self.array(array),

@@ -1,14 +1,15 @@
 //! The text form of multiranges: `{}`, `{[1,3),[5,7)}`.
 
 use crate::blanks::TrimBlanks;
-use crate::{DatumError, Multirange, Range, RangeType, Result, TypeContext, sqlstate};
+use crate::{Multirange, Range, RangeType, Result, TypeContext};
 use metering::Metered;
+use sql_error::{SqlError, sqlstate};
 
 impl Multirange {
     pub(crate) fn parse(ty: &RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
         let texts = split(input).map_err(|detail| {
             let message = format!("malformed multirange literal: \"{input}\"");
-            DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
+            SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         })?;
         let ranges = texts.into_iter().map(|text| Range::parse(ty, text, ctx));
         Ok(Self::new(ty.clone(), ranges.metered().collect::<Result<_>>()?))

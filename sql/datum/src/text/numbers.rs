@@ -2,7 +2,8 @@
 
 use super::parse_int;
 use crate::blanks::TrimBlanks;
-use crate::{DatumError, Numeric, PgVersion, Result, TypeContext};
+use crate::{Numeric, PgVersion, Result, TypeContext};
+use sql_error::SqlError;
 
 pub(super) fn integer<T: TryFrom<i64>>(
     input: &str,
@@ -13,7 +14,7 @@ pub(super) fn integer<T: TryFrom<i64>>(
         let is_integer = |text: &String| text.bytes().skip(1).all(|byte| byte.is_ascii_digit());
         match decimal(input, name, ctx)?.filter(is_integer) {
             Some(text) => {
-                parse_int(&text, name).map_err(|_| DatumError::value_out_of_range(name, input))
+                parse_int(&text, name).map_err(|_| SqlError::value_out_of_range(name, input))
             }
             None => Err(error),
         }
@@ -56,7 +57,7 @@ fn decimal(input: &str, name: &'static str, ctx: &TypeContext) -> Result<Option<
         return Ok(None);
     }
     let value = u128::from_str_radix(&digits, radix)
-        .map_err(|_| DatumError::value_out_of_range(name, input))?;
+        .map_err(|_| SqlError::value_out_of_range(name, input))?;
     Ok(Some(format!("{sign}{value}")))
 }
 

@@ -1,15 +1,14 @@
 //! The text form of ranges: `empty`, `[1,5)`, `("2024-01-01 10:00:00",)`.
 
 use crate::blanks::{is_blank, trim};
-use crate::{
-    ColumnType, Cut, Datum, DatumError, Range, RangeType, Result, TypeContext, sqlstate, text,
-};
+use crate::{ColumnType, Cut, Datum, Range, RangeType, Result, TypeContext, text};
+use sql_error::{SqlError, sqlstate};
 
 impl Range {
     pub(crate) fn parse(ty: &RangeType, input: &str, ctx: &TypeContext) -> Result<Self> {
         let bounds = split(trim(input)).map_err(|detail| {
             let message = format!("malformed range literal: \"{input}\"");
-            DatumError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
+            SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message).with_detail(detail)
         })?;
         let Some([lower, upper]) = bounds else { return Ok(Self::empty(ty.clone())) };
         let element = ColumnType::plain(ty.element());

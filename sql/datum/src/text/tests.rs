@@ -175,7 +175,7 @@ fn arrays_and_records() {
     );
     assert_eq!(ints("{1,a}"), "22P02: invalid input syntax for type integer: \"a\"");
     let detail = |input: &str| {
-        try_cast(SqlType::array_of(SqlType::Int4), input).unwrap_err().detail.unwrap()
+        try_cast(SqlType::array_of(SqlType::Int4), input).unwrap_err().detail.clone().unwrap()
     };
     assert_eq!(detail("1,2"), "Array value must start with \"{\" or dimension information.");
     assert_eq!(detail("{1,2"), "Unexpected end of input.");

@@ -1,13 +1,14 @@
 //! The text form of a [`tid`](crate::tid), and which bytes are one.
 
-use crate::{Datum, DatumError};
+use crate::Datum;
+use sql_error::SqlError;
 use std::fmt::Write;
 
 pub(crate) const SHORT_BYTES: usize = 6;
 
 /// # Errors
 /// 22P02.
-pub(crate) fn parse(input: &str) -> Result<Datum, DatumError> {
+pub(crate) fn parse(input: &str) -> Result<Datum, SqlError> {
     let parsed = || {
         let inner = input.trim().strip_prefix('(')?.strip_suffix(')')?;
         let (block, offset) = inner.split_once(',')?;
@@ -27,7 +28,7 @@ pub(crate) fn parse(input: &str) -> Result<Datum, DatumError> {
         }
         Some(Datum::bytea(bytes))
     };
-    parsed().ok_or_else(|| DatumError::invalid_syntax("tid", input))
+    parsed().ok_or_else(|| SqlError::invalid_syntax("tid", input))
 }
 
 pub(crate) fn format(tid: &[u8], out: &mut String) {

@@ -1,7 +1,8 @@
 //! Matches the fields of two definitions of one composite type.
 
 use super::defined::Composite;
-use crate::{DatumError, Result, SqlType};
+use crate::{Result, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl SqlType {
@@ -50,7 +51,7 @@ impl Composite {
         let name = &other.names[index];
         match self.types[at] == other.types[index] {
             true => Ok(Some(at)),
-            false => Err(DatumError::new("42804", format!("attribute \"{name}\" has wrong type"))
+            false => Err(SqlError::new("42804", format!("attribute \"{name}\" has wrong type"))
                 .with_detail(format!(
                     "The value has type {}, but the query expects {}.",
                     self.types[at], other.types[index]

@@ -2,7 +2,8 @@
 
 use crate::keywords::quote_identifier;
 use crate::types::defined::{DefinedType, EnumLabel};
-use crate::{Datum, DatumError, Result, SqlType};
+use crate::{Datum, Result, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
@@ -35,7 +36,7 @@ impl DefinedType {
         let position = self.labels().iter().position(|label| *label.name == *name);
         position.map(|position| self.value_at(position)).ok_or_else(|| {
             let ty = quote_identifier(&self.name);
-            DatumError::new("22P02", format!("invalid input value for enum {ty}: \"{name}\""))
+            SqlError::new("22P02", format!("invalid input value for enum {ty}: \"{name}\""))
         })
     }
 
@@ -44,7 +45,7 @@ impl DefinedType {
         position.map(|position| self.value_at(position)).map_err(|_| {
             let ty = quote_identifier(&self.name);
             let message = format!("a value of enum {ty} is newer than this statement's catalog");
-            DatumError::new("40001", message)
+            SqlError::new("40001", message)
         })
     }
 }

@@ -10,7 +10,8 @@
 //! Built-in ranges of integers and dates are kept in the form `[a,b)`, so that equal ranges have equal bounds.
 //! <https://www.postgresql.org/docs/15/rangetypes.html>
 
-use crate::{Datum, DatumError, RangeType, Result, datetime, sqlstate};
+use crate::{Datum, RangeType, Result, datetime};
+use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 
 /// Bits of the first byte of the binary form.
@@ -57,7 +58,7 @@ impl Cut {
 
     /// In a discrete type, the cut after a value is the one before the next.
     fn canonical(self) -> Result<Self> {
-        let overflow = DatumError::out_of_range;
+        let overflow = SqlError::out_of_range;
         Ok(Self::Before(match self {
             Self::After(Datum::Int4(n)) => {
                 n.checked_add(1).ok_or_else(|| overflow("integer"))?.into()
@@ -110,7 +111,7 @@ impl Range {
     pub fn new(ty: RangeType, lower: Cut, upper: Cut) -> Result<Self> {
         if lower.value().zip(upper.value()).is_some_and(|(lower, upper)| lower > upper) {
             let message = "range lower bound must be less than or equal to range upper bound";
-            return Err(DatumError::new(sqlstate::DATA_EXCEPTION, message));
+            return Err(SqlError::new(sqlstate::DATA_EXCEPTION, message));
         }
         if lower >= upper || matches!(ty, RangeType::Defined(_)) {
             return Ok(Self::between(ty, lower, upper));

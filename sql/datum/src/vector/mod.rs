@@ -10,8 +10,9 @@ mod binary;
 mod distance;
 mod text;
 
-use crate::{DatumError, Result, float, sqlstate};
+use crate::{Result, float};
 use half::f16;
+use sql_error::{SqlError, sqlstate};
 
 /// Of a dense vector, and of the elements of a sparse one that are not zero.
 const ELEMENTS_MAX: usize = 16_000;
@@ -79,8 +80,8 @@ impl VectorType {
         }
     }
 
-    fn out_of_range(self, number: &str) -> DatumError {
-        DatumError::new(
+    fn out_of_range(self, number: &str) -> SqlError {
+        SqlError::new(
             sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
             format!("\"{number}\" is out of range for type {}", self.name()),
         )
@@ -220,10 +221,10 @@ fn check_entry_count(count: usize) -> Result<()> {
     Ok(())
 }
 
-fn invalid(message: impl Into<String>) -> DatumError {
-    DatumError::new("22000", message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new("22000", message)
 }
 
-fn too_large(message: String) -> DatumError {
-    DatumError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
+fn too_large(message: String) -> SqlError {
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message)
 }

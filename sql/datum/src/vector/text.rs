@@ -2,7 +2,8 @@
 
 use super::{Vector, VectorType, check_entry_count};
 use crate::blanks::TrimBlanks;
-use crate::{DatumError, Result, float};
+use crate::{Result, float};
+use sql_error::SqlError;
 use std::num::IntErrorKind;
 
 struct Parser<'t> {
@@ -95,7 +96,7 @@ impl<'t> Parser<'t> {
         number.map(i64::from)
     }
 
-    fn malformed(&self) -> DatumError {
-        DatumError::invalid_syntax(self.ty.name(), self.input)
+    fn malformed(&self) -> SqlError {
+        SqlError::invalid_syntax(self.ty.name(), self.input)
     }
 }

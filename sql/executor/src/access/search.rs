@@ -9,7 +9,7 @@ use core_domain::{Key, ReadAt};
 use datum::Datum;
 use expr::EvalContext;
 use plan::access::inverted::{InvertedScan, Postings};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Cursor {

@@ -11,7 +11,7 @@ use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use plan::MaintainedTable;
 use sql_base::cpu::supervised;
 use sql_base::memory::Kept;
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 

@@ -8,7 +8,7 @@ use crate::statistics::activity::Changes;
 use crate::statistics::sample::{Request, Sample};
 use crate::table_code::TableCode;
 use core_domain::TableId;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// The background analysis of a table with fewer rows takes only a moment.
 const LARGE_ROWS_MIN: u64 = 30_000;

@@ -10,8 +10,9 @@
 use super::{invalid_columns, query, row_from_texts, text_of};
 use crate::nested::Nested;
 use datum::{ColumnType, Datum, SqlType};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// A row of the table that has not been visited yet.
 struct Node {

@@ -4,8 +4,9 @@
 use super::{invalid_columns, query, row_from_texts, text_of};
 use crate::nested::Nested;
 use datum::ColumnType;
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 /// The source has a name, a category and a value. The values fill the columns from the left, whatever their categories.

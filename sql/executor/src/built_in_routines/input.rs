@@ -3,8 +3,8 @@
 use crate::nested::Nested;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
-use expr::ExprError;
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 
 /// Why `text` is not a value of the type, if it is not.
 ///
@@ -14,7 +14,7 @@ pub(super) async fn fault(
     text: &str,
     type_name: &str,
     host: &mut dyn Nested,
-) -> SqlResult<Option<ExprError>> {
+) -> SqlResult<Option<SqlError>> {
     let ty = host.type_named(type_name)?;
     let parsed = expr::cast::parse_input(&ty, text, &host.eval());
     let value = match parsed {
@@ -65,7 +65,7 @@ pub(super) async fn check_domains(
     host.convert(value, &from, ty).await
 }
 
-pub(super) fn error_info(fault: Option<ExprError>) -> Row {
+pub(super) fn error_info(fault: Option<SqlError>) -> Row {
     let Some(fault) = fault else { return vec![Datum::Null; 4] };
     let (detail, hint) = (fault.detail.as_deref(), fault.hint.as_deref());
     vec![Datum::text(&fault.message), detail.into(), hint.into(), Datum::text(&fault.sqlstate)]

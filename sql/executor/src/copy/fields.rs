@@ -7,7 +7,8 @@ use super::CopyInState;
 use copy_format::{CopyOptions, LogVerbosity, OnError, excerpt};
 use datum::Datum;
 use plan::CopyField;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 
 /// The rows that ON_ERROR has skipped, and the options that concern them.
 pub(super) struct Skipped {

@@ -1,7 +1,7 @@
 //! A COPY under way, as the wire protocol drives it.
 
 use crate::stream::RowStream;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyFormat {

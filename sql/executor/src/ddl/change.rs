@@ -22,7 +22,7 @@ use schema_changes::{
     extension, grant, namespace, policy, publication, removal, sequence, statistics, template,
     types, view,
 };
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use syntax::options::{ObjectKind, SettingValue};
 use syntax::schema::PartitionBound;

@@ -8,7 +8,7 @@ use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use core_domain::{Key, ReadAt};
 use schema_changes::restore::{Conversion, Identifiers};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Its generated columns and its indexes are computed anew, as its owner.

@@ -11,7 +11,7 @@ use catalog::ConstraintKind;
 use core_domain::{PackedRows, ReadAt};
 use datum::Datum;
 use schema_changes::Validation;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.

@@ -5,7 +5,7 @@ use catalog::expiry::EXPRESSION;
 use catalog::expiry_effects::check_levels;
 use catalog::{Catalog, Oid, difference};
 use plan::{AlterTable, DdlPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Checks the result of the whole statement, which may drop a column and replace the expression together.
 ///

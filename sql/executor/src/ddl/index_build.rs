@@ -12,7 +12,7 @@ use core_domain::{ReadAt, Span};
 use datum::Datum;
 use parking_lot::Mutex;
 use sql_base::cpu::supervised;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 

@@ -8,7 +8,7 @@ use super::sorter::{Merge, Run};
 use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use core_domain::PackedRows;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// The first chunk is large enough to be written without a lock for each key.
 const FIRST_CHUNK_BYTES: usize = 1 << 20;

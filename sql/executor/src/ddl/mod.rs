@@ -51,7 +51,7 @@ use plan::{DdlPlan, Planned};
 use schema_changes::private::SchemaLocks;
 use schema_changes::table::index_state;
 use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 

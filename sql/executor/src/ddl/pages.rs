@@ -6,7 +6,7 @@ use crate::hits::Hits;
 use crate::table_code::TableCode;
 use core_domain::ReadAt;
 use sql_base::cpu::supervised;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

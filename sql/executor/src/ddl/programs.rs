@@ -8,7 +8,7 @@ use plan::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
 use schema_changes::table::trigger;
 use schema_changes::{CatalogChange, policy, removal, routine};
 use settings::Settings;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::RoutineOption;
 
 /// Returns the routine that was created or replaced, unless it is an operator or a cast.

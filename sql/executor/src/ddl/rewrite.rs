@@ -19,7 +19,8 @@ use expr::{BoundCast, EvalContext, Expr, Position};
 use plan::Check;
 use schema_changes::Rewrite;
 use schema_changes::table::column;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 

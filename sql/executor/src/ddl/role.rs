@@ -14,7 +14,7 @@ use saslprep::{prepared, prepared_formerly};
 use schema_changes::role::{self, membership};
 use schema_changes::{CatalogChange, DropBehavior, RoleGrant};
 use sha2::{Digest, Sha256};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::RoleOptions;
 use syntax::schema::MembershipOptions;
 

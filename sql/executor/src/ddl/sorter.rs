@@ -15,7 +15,7 @@ use core_domain::key::TABLE_KEY_HEADER;
 use sql_base::cpu::release_worker;
 use sql_base::memory::{self, Kept};
 use sql_base::spill::{SeekableSpill, may_spill_by_choice};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;

@@ -12,7 +12,7 @@ use catalog::table::ROWS_INDEX;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
 use schema_changes::DatabaseCopy;
 use schema_changes::restore::Conversion;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The catalog of `ctx` has the new database. The template's tables had the same definitions at `at`.

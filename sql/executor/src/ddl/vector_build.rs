@@ -7,7 +7,8 @@ use crate::vector_index::Snapshot;
 use crate::vector_queue::member_of;
 use catalog::IndexId;
 use core_domain::ReadAt;
-use sql_base::{SqlResult, memory};
+use sql_base::memory;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// A build writes its changes when it holds so much, or this share of the node's memory for queries.

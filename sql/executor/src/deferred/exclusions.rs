@@ -5,7 +5,7 @@ use catalog::Oid;
 use core_domain::Key;
 use parking_lot::Mutex;
 use sql_base::memory::Kept;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::slice::from_ref;
 

@@ -4,8 +4,9 @@
 
 use catalog::{Catalog, Oid};
 use settings::Delegate;
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;

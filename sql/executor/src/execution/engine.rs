@@ -10,7 +10,7 @@ use expr::Expr;
 use futures::future::BoxFuture;
 use plan::OltpPlan;
 use plan::physical::Node;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::any::Any;
 use std::sync::Arc;
 

@@ -16,8 +16,9 @@ use expr::{BoundRoutine, SessionFacts};
 use parking_lot::Mutex;
 use plan::optimize::Optimizer;
 use settings::{Delegate, Effective, Restriction, Settings};
+use sql_base::Row;
 use sql_base::limits::{Deadline, Limits};
-use sql_base::{Notice, Row, SqlResult};
+use sql_error::{Notice, SqlResult};
 use std::sync::Arc;
 use system_tables::{RangeInfo, Sought, VirtualContext};
 

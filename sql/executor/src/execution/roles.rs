@@ -6,7 +6,7 @@ use super::ExecContext;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Rights, TableDescriptor, privileges};
 use settings::{Delegate, Restriction, restricted};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl ExecContext {

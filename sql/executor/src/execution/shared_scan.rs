@@ -7,7 +7,7 @@
 use super::ExecContext;
 use core_domain::{Key, KvReads, ReadAt, ScanOptions, Span};
 use plan::physical::Node;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};

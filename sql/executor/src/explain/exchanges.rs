@@ -6,7 +6,7 @@ use super::statement::Part;
 use crate::distribution;
 use crate::execution::{ExecContext, QueryContext};
 use plan::physical::{Exchange, Node, Op, Routing};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 

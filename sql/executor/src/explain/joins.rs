@@ -7,7 +7,7 @@ use catalog::table::ROWS_INDEX;
 use expr::Expr;
 use plan::physical::{Apply, Join, JoinMethod, JoinType, Op, Read};
 use plan::{Access, ApplyKind, KeyPart};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Describer<'_> {

@@ -34,7 +34,7 @@ use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use operators::Describer;
 use output::Report;
 use plan::{DdlPlan, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use statement::Part;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

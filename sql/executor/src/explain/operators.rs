@@ -11,7 +11,7 @@ use expr::Expr;
 use expr::print::Printer;
 use plan::physical::{Aggregate, Node, Op, Recursion, Sort, Step, WithQuery};
 use plan::{CteId, Field, ProjectItem};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use plan::{
     Access, CteId, Field, KeyBound, KeyPart, KeyRange, PatternKind, Sample, TableFunctionCall,
     TableFunctionSource,
 };
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The name shown for the hidden key of a table without a primary key.

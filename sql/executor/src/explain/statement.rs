@@ -14,7 +14,7 @@ use plan::{
     Access, ConflictAction, CteId, InsertSource, OltpPlan, OnConflict, Plan, TargetSource,
     WithPart, WriteOp, WritePlan,
 };
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A `Plan` with the physical plans that it would run now.

@@ -10,7 +10,7 @@ use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span};
 use plan::access::inverted::row_suffix;
 use plan::access::spans;
 use sql_base::memory::Kept;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 const FIRST_PAGE_ENTRIES: usize = 32;
 const PAGE_ENTRIES_MAX: usize = 8192;

@@ -15,8 +15,8 @@ use crate::table_code::TableCode;
 use core_domain::{Key, PackedRows, ReadAt};
 use expr::work::STEP;
 use plan::access::inverted::Postings;
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
+use sql_error::SqlResult;
 
 pub struct Merge {
     lists: Vec<List>,

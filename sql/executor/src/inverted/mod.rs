@@ -19,7 +19,7 @@ use crate::table_code::TableCode;
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::access::inverted::{Postings, Search, TermQuery};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// The condition of a search, for the rows that its terms do not decide.
 pub struct Recheck {

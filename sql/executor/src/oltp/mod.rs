@@ -26,8 +26,9 @@ use core_domain::{LockMode, LockedValue};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::{Access, OltpPlan, SortKey};
+use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 const FIRST_PAGE_ROWS_MAX: usize = 1000;

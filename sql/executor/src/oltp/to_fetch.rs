@@ -22,9 +22,10 @@ use async_trait::async_trait;
 use catalog::Oid;
 use core_domain::Key;
 use plan::OltpPlan;
+use sql_base::Row;
 use sql_base::limits::Limits;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

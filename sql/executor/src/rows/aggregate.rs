@@ -11,8 +11,9 @@ use async_trait::async_trait;
 use datum::Datum;
 use plan::optimize::Executor;
 use plan::physical::{self, Node};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Aggregate {

@@ -7,8 +7,9 @@ use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use plan::ApplyKind;
 use plan::physical::Apply;
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// ANY and ALL over fewer rows compare them one by one.
 const HASHED_ROWS_MIN: usize = 8;
@@ -37,7 +38,7 @@ impl Answer {
         match plan.guard.as_ref().map_or(Ok(true), |guard| guard.holds(row, &context.eval.borrow()))
         {
             Ok(true) => Ok(true),
-            Err(error) if error.sqlstate == datum::sqlstate::OUT_OF_MEMORY => Err(error.into()),
+            Err(error) if error.sqlstate == sql_error::sqlstate::OUT_OF_MEMORY => Err(error.into()),
             Ok(false) | Err(_) => context.exec.check_cancel().map(|()| false),
         }
     }

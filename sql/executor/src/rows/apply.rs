@@ -11,8 +11,9 @@ use async_trait::async_trait;
 use datum::{Datum, codec};
 use plan::ApplyKind;
 use plan::physical::{self, Read};
+use sql_base::Row;
 use sql_base::memory::{self, Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Remembered results are forgotten when they take more than this, or than this share of the node's memory for queries.

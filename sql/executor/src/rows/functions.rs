@@ -6,9 +6,10 @@ use async_trait::async_trait;
 use datum::{Datum, SqlType};
 use expr::{Expr, Integers};
 use plan::{ProjectItem, SetCall, TableFunctionCall, TableFunctionSource};
+use sql_base::Row;
 use sql_base::memory::{Kept, batch_bytes_max, row_bytes};
 use sql_base::sharing::set_bytes;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Values {

@@ -5,8 +5,9 @@ use crate::execution::{Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use plan::optimize::Executor;
 use plan::physical::{Node, Op, Routing, Step};
+use sql_base::Row;
 use sql_base::memory::{self, Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// A sort or aggregate hands an input beyond this size over to DataFusion.

@@ -9,8 +9,9 @@ use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr};
 use plan::physical::{Join, JoinMethod, JoinType};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use datum::{Datum, SqlType, memcmp};
 use expr::{EvalContext, Expr};
 use plan::SortKey;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Ordering;
 
 pub(super) type KeyMap<V> = core_domain::hash::HashMap<Vec<u8>, V>;

@@ -26,8 +26,9 @@ use datum::Datum;
 use expr::Expr;
 use parking_lot::Mutex;
 use plan::{Rel, RelNode, RowLock, RowSource, SourceId, SourceRows, physical};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

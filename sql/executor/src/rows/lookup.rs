@@ -10,8 +10,9 @@ use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryCon
 use async_trait::async_trait;
 use plan::Access;
 use plan::physical::{Join, JoinType, Op};
+use sql_base::Row;
 use sql_base::memory::row_bytes;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -68,8 +68,9 @@ use crate::suspended::Resumable;
 use async_trait::async_trait;
 use plan::physical::Node;
 use plan::{QueryPlan, Rel};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// A result that ends within so many rows and bytes is answered whole.

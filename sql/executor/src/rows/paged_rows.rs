@@ -14,9 +14,10 @@
 
 use datum::{Datum, SqlType, codec};
 use expr::EvalContext;
+use sql_base::Row;
 use sql_base::memory::{self, Kept, row_bytes};
 use sql_base::spill::{SeekableSpill, may_spill_by_choice};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::io::{self, Write};
 
 /// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left

@@ -11,7 +11,8 @@ use plan::optimize::{
 use plan::physical::{Division, Node, Op, Read};
 use plan::{Access, Field, Rel};
 use settings::ColumnCacheMode;
-use sql_base::{SqlResult, memory};
+use sql_base::memory;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The transient indexes of a plan may take this share of the memory for queries.

@@ -4,7 +4,7 @@ use datum::datetime::{
     date_to_timestamp, timestamp_add, timestamp_sub, timestamptz_add, timestamptz_sub,
 };
 use datum::{Datum, Numeric, TimeZone};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Ordering;
 
 /// The value at which a frame starts or ends. It may lie outside the key's type.

@@ -16,8 +16,9 @@ use datum::Datum;
 use expr::Expr;
 use expr::work::STEP;
 use plan::physical::{Division, Node, Read};
+use sql_base::Row;
 use sql_base::memory::batch_bytes_max;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The first page has as many rows as are wanted; each further one at most this many times more.

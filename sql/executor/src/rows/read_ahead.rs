@@ -6,7 +6,7 @@ use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::Expr;
 use plan::physical::{JoinMethod, Node, Op, Read};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Reading ahead stops beyond so many rows for each execution, or so many bytes in all. A subquery with a LIMIT needs

@@ -14,7 +14,7 @@ use super::{CallShape, GroupState};
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct Sliding {

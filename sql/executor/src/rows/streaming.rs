@@ -7,8 +7,9 @@ use crate::projection::project;
 use async_trait::async_trait;
 use expr::Expr;
 use plan::physical::{self, Node};
+use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) struct Filter {

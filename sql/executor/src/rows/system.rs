@@ -5,7 +5,8 @@ use async_trait::async_trait;
 use datum::Datum;
 use plan::VirtualTableRef;
 use plan::physical::{Node, Op, SystemKey};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use system_tables::Sought;
 

@@ -18,9 +18,10 @@ use datum::Datum;
 use expr::Expr;
 use plan::QueryPlan;
 use plan::physical::{Lock, Node, Op, WithQuery};
+use sql_base::Row;
 use sql_base::limits::Limits;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The projections below a lock, if they call volatile functions.

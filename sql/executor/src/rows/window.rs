@@ -13,7 +13,7 @@ use expr::{
     EvalContext, Expr, Frame, FunctionKind, WindowFunction as Builtin, WindowInput, WindowValue,
 };
 use plan::{WindowCall, WindowFunction};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::ops::Range;
 use syntax::options::FrameExclude;
 

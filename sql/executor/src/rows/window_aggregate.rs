@@ -10,8 +10,8 @@ use crate::execution::QueryContext;
 use datum::Datum;
 use expr::{EvalContext, Frame as Rows, FunctionKind, WindowInput};
 use plan::AggregateCall;
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use syntax::options::FrameExclude;
 

@@ -14,7 +14,7 @@ use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
 use plan::{FrameBound, WindowCall};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::FrameMode;
 
 /// The peer groups of one partition.

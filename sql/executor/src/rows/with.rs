@@ -9,8 +9,9 @@ use async_trait::async_trait;
 use expr::Expr;
 use plan::physical::{self, WithQuery};
 use plan::{CteId, QueryPlan};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A query for the later parts of the statement. It does no work until one of them reads it.

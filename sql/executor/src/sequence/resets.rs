@@ -15,7 +15,7 @@ use core_domain::{
     TxnOptions, Value, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resets {

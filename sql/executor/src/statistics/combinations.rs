@@ -7,7 +7,7 @@ use super::summary::{ENTRIES_MAX, estimate_distinct, significant};
 use catalog::ColumnId;
 use catalog::statistics::GroupStatistics;
 use datum::Datum;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::cmp::Reverse;
 
 /// What a sample holds of one group.

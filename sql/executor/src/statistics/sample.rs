@@ -14,7 +14,8 @@ use core_domain::{Span, SpansPage, Timestamp};
 use datum::{Datum, codec, hash_as};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use sql_base::{SqlResult, memory};
+use sql_base::memory;
+use sql_error::SqlResult;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 

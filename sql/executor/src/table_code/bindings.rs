@@ -8,7 +8,7 @@ use catalog::Catalog;
 use expr::Expr;
 use parking_lot::Mutex;
 use plan::{PartitionConstraint, PartitionTree};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::{Arc, Weak};
 
 #[derive(Default)]

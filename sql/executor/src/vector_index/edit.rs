@@ -5,7 +5,7 @@ use crate::vector_queue::QueueState;
 use core_domain::Key;
 use core_domain::limits::Limit;
 use core_domain::probes::CodeProbe;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use vector_tree::{Editor, MEMBERS_MAX};
 
 /// A batch has at most so many rows, and so many coordinates.

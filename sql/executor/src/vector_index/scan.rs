@@ -27,8 +27,8 @@ use expr::{EvalContext, Expr};
 use plan::access::nearest::NearestScan;
 use ranking::{Rank, Ranking};
 use settings::Effective;
-use sql_base::SqlResult;
 use sql_base::memory::{self, Kept};
+use sql_error::SqlResult;
 use std::sync::atomic::Ordering::Relaxed;
 use vector_tree::{Damaged, Position, Search, records};
 

@@ -10,7 +10,8 @@ use core_domain::{Key, KvTransaction, ReadAt, Timestamp, Value};
 use datum::{Datum, PgVersion, TypeContext};
 use expr::{EvalContext, NoSession};
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult, cpu};
+use sql_base::cpu;
+use sql_error::{SqlError, SqlResult};
 use std::time::Instant;
 use vector_tree::{Position, Store, Tree};
 

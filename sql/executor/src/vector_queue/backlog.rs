@@ -6,7 +6,7 @@
 use catalog::Oid;
 use core_domain::services::{Service, Subject, Tracker};
 use parking_lot::Mutex;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;

@@ -19,7 +19,7 @@ use core_domain::{
     Changes, Key, KvTransaction, RangeVersion, ReadAt, ScanOptions, Span, Timestamp, TxnId,
 };
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

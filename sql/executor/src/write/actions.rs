@@ -8,7 +8,7 @@ use super::{Change, Effects, Modifier, Rules, routing, violation};
 use crate::access::Found;
 use crate::deferred::Reference;
 use crate::execution::ExecContext;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};

@@ -8,8 +8,8 @@ use crate::table_code::{IndexCode, TableCode};
 use catalog::rows::Lineage;
 use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{Datum, RangeSet, eq_as};
-use sql_base::SqlResult;
 use sql_base::memory::{Kept, row_bytes};
+use sql_error::SqlResult;
 use std::collections::HashSet;
 use std::sync::Arc;
 

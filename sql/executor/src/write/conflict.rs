@@ -15,8 +15,9 @@ use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
 use plan::{ConflictAction, OnConflict, WritePlan};
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 
 /// How often others may come first before a place counts as taken.
@@ -339,7 +340,7 @@ impl<'a> Ground<'a> {
             };
             let both = [&old[..], &place.row[..]].concat();
             let is_updated = match passes(Some(filter), &both, &ctx.eval()) {
-                Err(error) if error.sqlstate == datum::sqlstate::OUT_OF_MEMORY => {
+                Err(error) if error.sqlstate == sql_error::sqlstate::OUT_OF_MEMORY => {
                     return Err(error);
                 }
                 // Any other error comes again when it is this row's turn.

@@ -11,7 +11,8 @@ use super::{CHUNK_ROWS, violation};
 use crate::deferred::Reference;
 use crate::execution::ExecContext;
 use core_domain::{Key, LockMode};
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 
 use std::sync::Arc;
 

@@ -19,7 +19,7 @@ use crate::execution::ExecContext;
 use crate::table_code::IndexCode;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, ReadAt, Value};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Writer<'_> {

@@ -6,7 +6,7 @@ use catalog::IndexState;
 use core_domain::{Key, Value};
 use datum::Datum;
 use expr::is_identical;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// A version of a row, with its key.
 type Version<'r> = (&'r Key, &'r [Datum]);

@@ -6,7 +6,7 @@
 
 use super::Writer;
 use core_domain::Key;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::hash::{BuildHasher, RandomState};
 
 /// COPY waits for the store when this many keys are unconfirmed: 8 MB.

@@ -9,7 +9,8 @@ use catalog::publishing;
 use core_domain::Key;
 use core_domain::planted::{PlantedBug, is_planted};
 use datum::Datum;
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::sync::OnceLock;
 

@@ -15,8 +15,9 @@ use crate::table_code::{TableCode, row_key};
 use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
 use plan::{MergeAction, MergeOp, SourceRows, WritePlan};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 

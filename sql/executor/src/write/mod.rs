@@ -64,8 +64,9 @@ use new_rows::NewRows;
 use plan::{
     ConflictAction, InsertOp, MergeAction, OnConflict, TargetSource, UpdateOp, WriteOp, WritePlan,
 };
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;

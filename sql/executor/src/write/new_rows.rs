@@ -9,8 +9,9 @@ use crate::rows;
 use catalog::TableDescriptor;
 use expr::Expr;
 use plan::{InsertSource, Rel};
+use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 pub(super) struct NewRows<'p> {

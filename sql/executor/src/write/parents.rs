@@ -12,7 +12,7 @@ use crate::row_locks::{refuse_changed_keys, refuse_without_a_wait};
 use crate::table_code::TableCode;
 use catalog::rows::Lineage;
 use core_domain::{Key, KvError, LockMode, LockedValue, ReadAt, TxnId, WaitPolicy};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::slice::from_ref;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -20,7 +20,8 @@ use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::LockMode;
 use datum::{Datum, RangeSet, memcmp};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Effects {

@@ -13,8 +13,8 @@ use super::CHUNK_ROWS;
 use super::writer::Writer;
 use catalog::keys::IndexEntry;
 use core_domain::{Key, Unlock};
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
+use sql_error::SqlResult;
 use std::collections::HashSet;
 
 /// Index entries of rows that are written already.

@@ -2,7 +2,7 @@
 
 use catalog::{Catalog, Resolution, TableDescriptor};
 use plan::{Plan, Planned, WriteOp, WritePlan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Whether every table whose rows `plan` changes has a way to resolve conflicts, it sends no notification, and no
 /// row is locked by FOR UPDATE: provisional transactions lock nothing.

@@ -9,7 +9,8 @@ use catalog::TableDescriptor;
 use core_domain::Key;
 use datum::Datum;
 use plan::Route;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.

@@ -11,7 +11,8 @@ use core_domain::{Key, KvTransaction};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::Check;
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 
 /// What new rows must satisfy besides NOT NULL and keys.
 #[derive(Clone, Copy)]

@@ -20,7 +20,7 @@ use core_domain::{
     IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Unlock, Value,
     WaitPolicy,
 };
-use sql_base::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
+use sql_error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 

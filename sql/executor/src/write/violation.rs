@@ -7,7 +7,8 @@ use catalog::{ForeignKey, TableDescriptor};
 use core_domain::Key;
 use datum::{Datum, TypeContext};
 use expr::EvalContext;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 
 /// Characters of one value that "Failing row contains" shows.
@@ -61,7 +62,7 @@ pub(super) fn not_null(
         ),
     )
     .with_detail(failing_row(code, row, types))
-    .showing(&code.table, 0..code.width())
+    .showing(column_ids(&code.table, 0..code.width()))
     .with_table(&code.schema_name, &code.table.name)
     .with_column(column)
 }
@@ -75,7 +76,7 @@ pub(super) fn check(code: &TableCode, name: &str, row: &[Datum], types: &TypeCon
         ),
     )
     .with_detail(failing_row(code, row, types))
-    .showing(&code.table, 0..code.width())
+    .showing(column_ids(&code.table, 0..code.width()))
     .with_table(&code.schema_name, &code.table.name)
     .with_constraint(name)
 }
@@ -88,7 +89,7 @@ pub(super) fn check_option(
 ) -> SqlError {
     SqlError::new("44000", format!("new row violates check option for view \"{view}\""))
         .with_detail(failing_row(code, row, types))
-        .showing(&code.table, 0..code.width())
+        .showing(column_ids(&code.table, 0..code.width()))
 }
 
 pub(super) fn with_check(code: &TableCode, name: &str) -> SqlError {
@@ -112,7 +113,7 @@ pub(super) fn outside_partition(code: &TableCode, row: &[Datum], types: &TypeCon
     let name = &code.table.name;
     SqlError::new("23514", format!("new row for relation \"{name}\" violates partition constraint"))
         .with_detail(failing_row(code, row, types))
-        .showing(&code.table, 0..code.width())
+        .showing(column_ids(&code.table, 0..code.width()))
         .with_table(&code.schema_name, name)
 }
 
@@ -132,7 +133,7 @@ pub(super) fn no_partition(code: &TableCode, key: &[Datum], types: &TypeContext)
     let (names, values) = (names.join(", "), values.join(", "));
     SqlError::new("23514", format!("no partition of relation \"{}\" found for row", table.name))
         .with_detail(format!("Partition key of the failing row contains ({names}) = ({values})."))
-        .showing(table, 0..code.width())
+        .showing(column_ids(table, 0..code.width()))
         .with_table(&code.schema_name, &table.name)
 }
 
@@ -230,7 +231,7 @@ pub(super) fn columns_of(code: &TableCode, keys: &IndexKeys, key: &Key) -> SqlRe
 fn duplicate(code: &TableCode, name: &str, key: String, shown: Vec<usize>) -> SqlError {
     SqlError::new("23505", format!("duplicate key value violates unique constraint \"{name}\""))
         .with_detail(format!("{key} already exists."))
-        .showing(&code.table, shown)
+        .showing(column_ids(&code.table, shown))
         .with_table(&code.schema_name, &code.table.name)
         .with_constraint(name)
 }
@@ -251,7 +252,7 @@ pub(crate) fn no_parent(
             key_text(&child.table, &ordinals, row, types),
             parent.name
         ))
-        .showing(&child.table, ordinals)
+        .showing(column_ids(&child.table, ordinals))
 }
 
 pub(super) fn partial_null_match(child: &TableCode, constraint: &str) -> SqlError {
@@ -292,7 +293,7 @@ pub(super) fn still_referenced(
         key_text(&parent.table, ordinals, row, types),
         child.table.name
     ))
-    .showing(&parent.table, ordinals.iter().copied())
+    .showing(column_ids(&parent.table, ordinals.iter().copied()))
     .with_table(&child.schema_name, &child.table.name)
     .with_constraint(constraint)
 }
@@ -315,4 +316,12 @@ pub(super) fn restricted(
         parent.table.name, child.table.name
     );
     error
+}
+
+/// For [`SqlError::showing`].
+pub(super) fn column_ids(
+    table: &catalog::TableDescriptor,
+    ordinals: impl IntoIterator<Item = usize>,
+) -> (catalog::Oid, Vec<u16>) {
+    (table.oid, ordinals.into_iter().map(|ordinal| table.columns[ordinal].id.0).collect())
 }

@@ -16,7 +16,8 @@ use catalog::rows::Lineage;
 use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use parking_lot::Mutex;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 

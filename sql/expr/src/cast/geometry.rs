@@ -1,10 +1,11 @@
 //! Casts between the geometric types.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::limits::check_bytes;
 use datum::figure::{Point, Rectangle, Segment, is_close};
 use datum::{Figure, FigureType};
 use metering::Metered;
+use sql_error::SqlError;
 use std::f64::consts::{PI, SQRT_2};
 
 /// Of the polygon that a circle is cast to.
@@ -22,7 +23,7 @@ pub fn convert(from: &Figure, to: FigureType) -> Result<Figure> {
         (_, FigureType::Box) => Figure::Box(frame),
         (_, FigureType::Path) => Figure::Path { points: from.vertices().to_vec(), is_closed: true },
         (Figure::Path { is_closed: false, .. }, FigureType::Polygon) => {
-            return Err(ExprError::invalid_parameter("open path cannot be converted to polygon"));
+            return Err(SqlError::invalid_parameter("open path cannot be converted to polygon"));
         }
         (Figure::Path { points, .. }, FigureType::Polygon) => Figure::Polygon(points.clone()),
         (Figure::Circle { radius, .. }, FigureType::Polygon) => {
@@ -36,19 +37,19 @@ pub fn convert(from: &Figure, to: FigureType) -> Result<Figure> {
         (_, FigureType::Circle) => {
             Figure::Circle { center: middle, radius: middle.distance(frame.high) }
         }
-        (_, FigureType::Line) => return Err(ExprError::internal("no figure is cast to a line")),
+        (_, FigureType::Line) => return Err(SqlError::internal("no figure is cast to a line")),
     })
 }
 
 /// A regular polygon, clockwise from the leftmost point of the circle.
 pub fn inscribed(center: Point, radius: f64, count: i32) -> Result<Figure> {
     if is_close(radius, 0.0) {
-        return Err(ExprError::unsupported_text(
+        return Err(SqlError::unsupported_text(
             "cannot convert circle with radius zero to polygon",
         ));
     }
     if count < 2 {
-        return Err(ExprError::invalid_parameter("must request at least 2 points"));
+        return Err(SqlError::invalid_parameter("must request at least 2 points"));
     }
     check_bytes(count as usize * size_of::<Point>())?;
     let vertex = |at: i32| {

@@ -1,8 +1,9 @@
 //! Casts of the extension `hstore`: to JSON, and from arrays.
 
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::limits::push_json_string;
 use datum::{ArrayValue, Datum, Hstore};
+use sql_error::SqlError;
 
 /// With `is_loose`, values that look like numbers or Booleans lose their quotes.
 pub fn to_json(map: &Hstore, is_loose: bool) -> Result<String> {
@@ -44,6 +45,6 @@ pub fn from_datums<'a>(pairs: impl Iterator<Item = (&'a Datum, Option<&'a Datum>
     Ok(pairs.collect::<Option<Hstore>>().ok_or_else(Hstore::null_key)?.into())
 }
 
-pub fn subscript_error(message: &str) -> ExprError {
-    ExprError::new("2202E", message)
+pub fn subscript_error(message: &str) -> SqlError {
+    SqlError::new("2202E", message)
 }

@@ -2,11 +2,12 @@
 
 use super::Resolver;
 use crate::cast::{self, CoercionContext};
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::tree::{BoundCast, Expr, Position};
 use datum::blanks::TrimBlanks;
 use datum::defined::Composite;
 use datum::{ColumnType, Datum, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl Resolver<'_> {
@@ -101,7 +102,7 @@ impl Resolver<'_> {
             SqlType::Unknown => {
                 self.coerce(expr, &ColumnType::plain(SqlType::Bool), CoercionContext::Implicit)
             }
-            other => Err(ExprError::datatype_mismatch(format!(
+            other => Err(SqlError::datatype_mismatch(format!(
                 "{construct} must be type boolean, not type {}",
                 other.name()
             ))
@@ -112,7 +113,7 @@ impl Resolver<'_> {
     /// LIMIT and OFFSET, frame offsets: `argument of LIMIT must be type bigint, not type text`.
     pub fn coerce_to_bigint(&self, expr: Expr, construct: &str) -> Result<Expr> {
         if !self.can_coerce(expr.sql_type(), &SqlType::Int8, CoercionContext::Assignment) {
-            return Err(ExprError::datatype_mismatch(format!(
+            return Err(SqlError::datatype_mismatch(format!(
                 "{construct} must be type bigint, not type {}",
                 expr.sql_type().name()
             ))
@@ -182,7 +183,7 @@ impl Resolver<'_> {
             SqlType::Interval => to.clone(),
             _ => ColumnType::plain(to.ty.clone()),
         };
-        let at = |error: ExprError| error.at(position.0);
+        let at = |error: SqlError| error.at(position.0);
         let value = cast::parse_input(&input_type, &text, self.ctx).map_err(at)?;
         let value = if to.typmod >= 0 {
             datum::typmod::apply(value, to, context == CoercionContext::Explicit)?
@@ -221,8 +222,8 @@ fn untyped(field: Expr) -> Expr {
     }
 }
 
-fn cannot_cast(from: &SqlType, to: &SqlType) -> ExprError {
-    ExprError::new("42846", format!("cannot cast type {} to {}", from.name(), to.name()))
+fn cannot_cast(from: &SqlType, to: &SqlType) -> SqlError {
+    SqlError::new("42846", format!("cannot cast type {} to {}", from.name(), to.name()))
 }
 
 fn depends_on_session(ty: &SqlType, text: &str) -> bool {

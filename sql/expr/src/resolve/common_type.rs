@@ -3,9 +3,10 @@
 use super::Resolver;
 use super::candidate::can_coerce;
 use crate::cast::CoercionContext;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::tree::Expr;
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
 
 /// The common type, or the two types that have none.
 fn select_or_conflict(types: &[SqlType]) -> Result<SqlType, (SqlType, SqlType, usize)> {
@@ -44,7 +45,7 @@ impl Resolver<'_> {
     pub fn common_type(&self, construct: &str, exprs: &[&Expr]) -> Result<ColumnType> {
         let types: Vec<SqlType> = exprs.iter().map(|expr| expr.sql_type().clone()).collect();
         let ty = select_or_conflict(&types).map_err(|(left, right, index)| {
-            ExprError::datatype_mismatch(format!(
+            SqlError::datatype_mismatch(format!(
                 "{construct} types {} and {} cannot be matched",
                 left.name(),
                 right.name()
@@ -58,7 +59,7 @@ impl Resolver<'_> {
     pub fn common_type_of(&self, construct: &str, types: &[ColumnType]) -> Result<ColumnType> {
         let plain: Vec<SqlType> = types.iter().map(|ty| ty.ty.clone()).collect();
         let ty = select_or_conflict(&plain).map_err(|(left, right, _)| {
-            ExprError::datatype_mismatch(format!(
+            SqlError::datatype_mismatch(format!(
                 "{construct} types {} and {} cannot be matched",
                 left.name(),
                 right.name()
@@ -76,7 +77,7 @@ impl Resolver<'_> {
     pub fn coerce_to_common(&self, construct: &str, expr: Expr, to: &ColumnType) -> Result<Expr> {
         let from = expr.sql_type().clone();
         if !can_coerce(&from, &to.ty) {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "42846",
                 format!("{construct} could not convert type {} to {}", from.name(), to.ty.name()),
             )

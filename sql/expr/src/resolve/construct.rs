@@ -3,11 +3,12 @@
 
 use super::Resolver;
 use crate::cast::CoercionContext;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::tree::value_set::ValueSet;
 use crate::tree::{BoolTest, BoundFunction, Comparison, Expr, Position, RowPair, Subscript};
 use datum::FigureType::{self, Line, Lseg, Point};
 use datum::{ColumnType, RecordShape, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl Resolver<'_> {
@@ -86,7 +87,7 @@ impl Resolver<'_> {
             (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) => {
                 if left.len() != right.len() {
                     let message = "unequal number of entries in row expressions";
-                    return Err(ExprError::new("42601", message).at(position));
+                    return Err(SqlError::new("42601", message).at(position));
                 }
                 let pairs = left.into_iter().zip(right);
                 let tests =
@@ -252,14 +253,14 @@ impl Resolver<'_> {
         let element = match array.sql_type() {
             SqlType::Unknown => SqlType::Unknown,
             ty => ty.element_type().ok_or_else(|| {
-                ExprError::new("42809", "op ANY/ALL (array) requires array on right side")
+                SqlError::new("42809", "op ANY/ALL (array) requires array on right side")
                     .at(position)
             })?,
         };
         let op =
             self.bind_operator(symbol, &[left.sql_type().clone(), element.clone()], position)?;
         if op.ty.ty != SqlType::Bool {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "42809",
                 "op ANY/ALL (array) requires operator to yield boolean",
             )
@@ -279,7 +280,7 @@ impl Resolver<'_> {
     /// `ARRAY[...]`. Empty: 42P18 unless cast, which `coerce` handles before: give it `Expr::Array` with unknown type.
     pub fn array(&self, elements: Vec<Expr>, position: Option<u32>) -> Result<Expr> {
         if elements.is_empty() {
-            return Err(ExprError::new("42P18", "cannot determine type of empty array")
+            return Err(SqlError::new("42P18", "cannot determine type of empty array")
                 .with_hint("Explicitly cast to the desired type, for example ARRAY[]::integer[].")
                 .at(position));
         }
@@ -331,11 +332,12 @@ impl Resolver<'_> {
             }
         };
         if left.len() != right.len() {
-            return Err(ExprError::new("42601", "unequal number of entries in row expressions")
-                .at(position));
+            return Err(
+                SqlError::new("42601", "unequal number of entries in row expressions").at(position)
+            );
         }
         if left.is_empty() {
-            return Err(ExprError::unsupported("cannot compare rows of zero length").at(position));
+            return Err(SqlError::not_supported("cannot compare rows of zero length").at(position));
         }
         let ordering = !matches!(op, Comparison::Eq | Comparison::Ne);
         let pairs = left
@@ -364,20 +366,20 @@ impl Resolver<'_> {
     /// `(record).field` by name.
     pub fn field(&self, record: Expr, name: &str, position: Option<u32>) -> Result<Expr> {
         let missing = || {
-            ExprError::new("42703", format!("column \"{name}\" not found in data type record"))
+            SqlError::new("42703", format!("column \"{name}\" not found in data type record"))
                 .at(position)
         };
         if let Some(composite) = record.sql_type().composite() {
             let index = composite.names.iter().position(|own| **own == *name).ok_or_else(|| {
                 let ty = record.sql_type();
-                ExprError::new("42703", format!("column \"{name}\" not found in data type {ty}"))
+                SqlError::new("42703", format!("column \"{name}\" not found in data type {ty}"))
                     .at(position)
             })?;
             let ty = composite.fields[index].clone();
             return Ok(Expr::Field { record: Box::new(record), index, ty });
         }
         if *record.sql_type() != SqlType::Record {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "42809",
                 format!(
                     "column notation .{name} applied to type {}, which is not a composite type",
@@ -387,7 +389,7 @@ impl Resolver<'_> {
             .at(position));
         }
         let shape = record.shape().cloned().ok_or_else(|| {
-            ExprError::unsupported("a field of a record whose fields are not known").at(position)
+            SqlError::not_supported("a field of a record whose fields are not known").at(position)
         })?;
         let index =
             (0..shape.types.len()).find(|at| shape.name(*at) == name).ok_or_else(missing)?;
@@ -422,7 +424,7 @@ impl Resolver<'_> {
             return self.resolve_scalar(function, vec![array, index], position);
         }
         let element = array.sql_type().element_type().ok_or_else(|| {
-            ExprError::datatype_mismatch(format!(
+            SqlError::datatype_mismatch(format!(
                 "cannot subscript type {} because it does not support subscripting",
                 array.sql_type().name()
             ))
@@ -430,7 +432,7 @@ impl Resolver<'_> {
         })?;
         let integer = |expr: Expr| {
             if !self.can_coerce(expr.sql_type(), &SqlType::Int4, CoercionContext::Assignment) {
-                return Err(ExprError::datatype_mismatch("array subscript must have type integer")
+                return Err(SqlError::datatype_mismatch("array subscript must have type integer")
                     .at(expr.position().or(position)));
             }
             self.coerce(expr, &ColumnType::plain(SqlType::Int4), CoercionContext::Assignment)
@@ -468,15 +470,13 @@ impl Resolver<'_> {
         let mut elements = Vec::with_capacity(subscripts.len());
         for part in subscripts {
             let Subscript::Index(index) = part else {
-                return Err(ExprError::datatype_mismatch(
-                    "jsonb subscript does not support slices",
-                )
-                .at(position));
+                return Err(SqlError::datatype_mismatch("jsonb subscript does not support slices")
+                    .at(position));
             };
             let fits = |ty| self.can_coerce(index.sql_type(), &ty, CoercionContext::Implicit);
             if !fits(SqlType::Int4) && !fits(SqlType::Text) {
                 let message = format!("subscript type {} is not supported", index.sql_type());
-                return Err(ExprError::datatype_mismatch(message)
+                return Err(SqlError::datatype_mismatch(message)
                     .with_hint("jsonb subscript must be coercible to either integer or text.")
                     .at(position));
             }

@@ -7,10 +7,11 @@ use super::{
     type_names,
 };
 use crate::cast::{self, CoercionContext};
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::registry;
 use crate::tree::{ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef, FunctionKind, Position};
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// PostgreSQL's functions that are not here at all.
@@ -55,7 +56,7 @@ impl Resolver<'_> {
         match self.resolve_function(name, args, &CallOptions::at(position))? {
             ResolvedCall::Scalar(expr) => Ok(expr),
             ResolvedCall::Aggregate(_) | ResolvedCall::Window(_) | ResolvedCall::Set(_) => {
-                Err(ExprError::internal(format!("{name} is not a scalar function")).at(position))
+                Err(SqlError::internal(format!("{name} is not a scalar function")).at(position))
             }
         }
     }
@@ -148,7 +149,7 @@ impl Resolver<'_> {
                 "{} is not an ordered-set aggregate, so it cannot have WITHIN GROUP",
                 def.name
             );
-            ExprError::new("42809", message).at(options.position)
+            SqlError::new("42809", message).at(options.position)
         };
         Ok(match &def.kind {
             FunctionKind::Scalar(_) => {
@@ -164,7 +165,7 @@ impl Resolver<'_> {
             FunctionKind::Set { .. } => ResolvedCall::Set(SetCall { bound, args }),
             FunctionKind::Aggregate(aggregate) => {
                 if aggregate.ordered_set_direct.is_some() && options.within_group == 0 {
-                    return Err(ExprError::new(
+                    return Err(SqlError::new(
                         "42809",
                         format!("WITHIN GROUP is required for ordered-set aggregate {}", def.name),
                     )
@@ -202,15 +203,13 @@ impl Resolver<'_> {
     }
 
     /// The error for a call that no function fits.
-    pub fn missing(&self, name: &str, args: &[Expr], options: &CallOptions) -> ExprError {
+    pub fn missing(&self, name: &str, args: &[Expr], options: &CallOptions) -> SqlError {
         if UNSUPPORTED.split_whitespace().any(|known| known == name) {
-            let error = ExprError::unsupported(format!("function {name}"));
+            let error = SqlError::not_supported(format!("function {name}"));
             return error.at(options.position);
         }
-        let error = ExprError::new(
-            "42883",
-            format!("function {name}({}) does not exist", type_names(args)),
-        );
+        let error =
+            SqlError::new("42883", format!("function {name}({}) does not exist", type_names(args)));
         error
             .with_hint(
                 "No function matches the given name and argument types. \
@@ -220,8 +219,8 @@ impl Resolver<'_> {
     }
 }
 
-pub(super) fn not_unique(name: &str, args: &[Expr], options: &CallOptions) -> ExprError {
-    ExprError::new("42725", format!("function {name}({}) is not unique", type_names(args)))
+pub(super) fn not_unique(name: &str, args: &[Expr], options: &CallOptions) -> SqlError {
+    SqlError::new("42725", format!("function {name}({}) is not unique", type_names(args)))
         .with_hint(
             "Could not choose a best candidate function. You might need to add explicit type casts.",
         )

@@ -1,9 +1,10 @@
 //! The special rules for operators and subscripts of `hstore`.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::tree::{ArgPattern, FunctionDef};
 use crate::{CoercionContext, Expr, Resolver, Subscript};
 use datum::SqlType;
+use sql_error::SqlError;
 
 /// The operators exist in every database. Those that share a symbol with other types need an operand that is an
 /// `hstore` already, so that `$1 ? 'key'` still means jsonb.
@@ -21,9 +22,7 @@ impl Resolver<'_> {
         position: Option<u32>,
     ) -> Result<Expr> {
         let [Subscript::Index(key)] = subscripts else {
-            return Err(
-                ExprError::unsupported_text("hstore allows only one subscript").at(position)
-            );
+            return Err(SqlError::unsupported_text("hstore allows only one subscript").at(position));
         };
         let key = self.coerce(key.clone(), &SqlType::Text.into(), CoercionContext::Assignment)?;
         self.resolve_operator("->", Some(map), key, position)

@@ -30,9 +30,10 @@ pub use overload::{Overload, OverloadParameter, Placement};
 pub use rivals::BuiltIns;
 
 use crate::context::EvalContext;
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::tree::{BoundFunction, Expr, Position};
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext};
+use sql_error::SqlError;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -73,7 +74,7 @@ impl<'a> Resolver<'a> {
     pub fn grow(&self, nodes: usize) -> Result<()> {
         self.grown.set(self.grown.get().saturating_add(nodes));
         if self.grown.get() > GROWTH_MAX {
-            return Err(ExprError::new("54001", "statement is too complex").with_detail(format!(
+            return Err(SqlError::new("54001", "statement is too complex").with_detail(format!(
                 "Expanding its views, WITH queries and repeated operands adds more than {GROWTH_MAX} nodes."
             )));
         }
@@ -162,7 +163,7 @@ impl ParamTypes {
         let mut types = self.types.borrow_mut();
         let missing = number == 0 || number > 65_535 || (self.fixed && number > types.len());
         if missing {
-            let error = ExprError::new("42P02", format!("there is no parameter ${number}"));
+            let error = SqlError::new("42P02", format!("there is no parameter ${number}"));
             return Err(error.at(position));
         }
         if types.len() < number {
@@ -178,7 +179,7 @@ impl ParamTypes {
             types.resize(index + 1, None);
         }
         match &types[index] {
-            Some(known) if known != ty => Err(ExprError::new(
+            Some(known) if known != ty => Err(SqlError::new(
                 "42P08",
                 format!("inconsistent types deduced for parameter ${}", index + 1),
             )
@@ -207,7 +208,7 @@ impl ParamTypes {
             .enumerate()
             .map(|(index, ty)| {
                 ty.clone().ok_or_else(|| {
-                    ExprError::new(
+                    SqlError::new(
                         "42P18",
                         format!("could not determine data type of parameter ${}", index + 1),
                     )

@@ -2,10 +2,11 @@
 
 use super::candidate::{Candidate, Choice, choose_built_in, is_exact};
 use super::{Resolver, polymorphic};
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::registry;
 use crate::tree::{BoundFunction, Expr, FuncRef, Position};
 use datum::{ColumnType, SqlType};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 impl Resolver<'_> {
@@ -61,7 +62,7 @@ impl Resolver<'_> {
         let candidate = match choose_built_in(candidates, types, true) {
             Choice::One(candidate) => candidate,
             Choice::None => {
-                return Err(ExprError::new(
+                return Err(SqlError::new(
                     "42883",
                     format!("operator does not exist: {}", describe()),
                 )
@@ -72,7 +73,7 @@ impl Resolver<'_> {
                 .at(position));
             }
             Choice::Ambiguous => {
-                return Err(ExprError::new(
+                return Err(SqlError::new(
                     "42725",
                     format!("operator is not unique: {}", describe()),
                 )
@@ -109,8 +110,8 @@ impl Resolver<'_> {
     }
 }
 
-pub(super) fn undetermined() -> ExprError {
-    ExprError::datatype_mismatch(
+pub(super) fn undetermined() -> SqlError {
+    SqlError::datatype_mismatch(
         "could not determine polymorphic type because input has type unknown",
     )
 }

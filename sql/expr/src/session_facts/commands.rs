@@ -1,30 +1,31 @@
 //! What functions may have the session do.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::Lsn;
+use sql_error::SqlError;
 
 /// The state of sequences, by OID. See also [`nextval`](super::SessionFacts::nextval).
 pub trait SequenceAccess {
     fn currval(&self, _sequence: u32) -> Result<i64> {
-        Err(ExprError::unsupported("currval()"))
+        Err(SqlError::not_supported("currval()"))
     }
 
     fn setval(&self, _sequence: u32, _value: i64, _is_called: bool) -> Result<i64> {
-        Err(ExprError::unsupported("setval()"))
+        Err(SqlError::not_supported("setval()"))
     }
 
     fn lastval(&self) -> Result<i64> {
-        Err(ExprError::new("55000", "lastval is not yet defined in this session"))
+        Err(SqlError::new("55000", "lastval is not yet defined in this session"))
     }
 
     /// `last_value` and `is_called` of a sequence.
     fn sequence_data(&self, _sequence: u32) -> Result<(i64, bool)> {
-        Err(ExprError::unsupported("pg_get_sequence_data()"))
+        Err(SqlError::not_supported("pg_get_sequence_data()"))
     }
 
     /// `pg_sequence_last_value`.
     fn sequence_last_value(&self, _sequence: u32) -> Result<Option<i64>> {
-        Err(ExprError::unsupported("pg_sequence_last_value()"))
+        Err(SqlError::not_supported("pg_sequence_last_value()"))
     }
 }
 
@@ -38,12 +39,12 @@ pub trait AdvisoryLocking {
         _until_commit: bool,
         _attempt: bool,
     ) -> Result<bool> {
-        Err(ExprError::unsupported("advisory locking"))
+        Err(SqlError::not_supported("advisory locking"))
     }
 
     /// True if it was held.
     fn advisory_unlock(&self, _key: AdvisoryKey, _shared: bool) -> Result<bool> {
-        Err(ExprError::unsupported("advisory locking"))
+        Err(SqlError::not_supported("advisory locking"))
     }
 
     fn advisory_unlock_all(&self) -> Result<()> {
@@ -55,7 +56,7 @@ pub trait AdvisoryLocking {
 pub trait NotifyChannels {
     /// `pg_notify`.
     fn notify(&self, _channel: &str, _payload: &str) -> Result<()> {
-        Err(ExprError::unsupported("pg_notify()"))
+        Err(SqlError::not_supported("pg_notify()"))
     }
 
     /// `pg_listening_channels`.
@@ -65,29 +66,29 @@ pub trait NotifyChannels {
 
     /// `pg_notification_queue_usage`: from 0 to 1.
     fn notification_queue_usage(&self) -> Result<f64> {
-        Err(ExprError::unsupported("pg_notification_queue_usage()"))
+        Err(SqlError::not_supported("pg_notification_queue_usage()"))
     }
 }
 
 /// Acts on other sessions, replication slots and the cluster.
 pub trait Administration {
     fn cancel_backend(&self, _pid: i32, _terminate: bool) -> Result<bool> {
-        Err(ExprError::unsupported("pg_cancel_backend()"))
+        Err(SqlError::not_supported("pg_cancel_backend()"))
     }
 
     /// Whether that session has ended within `timeout`.
     fn await_exit(&self, _pid: i32, _timeout: std::time::Duration) -> Result<bool> {
-        Err(ExprError::unsupported("pg_terminate_backend()"))
+        Err(SqlError::not_supported("pg_terminate_backend()"))
     }
 
     /// `pg_blocking_pids`: the sessions that this one waits for.
     fn blocking_pids(&self, _pid: i32) -> Result<Vec<i32>> {
-        Err(ExprError::unsupported("pg_blocking_pids()"))
+        Err(SqlError::not_supported("pg_blocking_pids()"))
     }
 
     /// The row as it is then.
     fn resolve_conflict(&self, _id: &str, _choice: &str) -> Result<Option<String>> {
-        Err(ExprError::unsupported("resolve_conflict()"))
+        Err(SqlError::not_supported("resolve_conflict()"))
     }
 
     /// Only checks that the role may: ALTER SYSTEM takes effect by itself.
@@ -97,12 +98,12 @@ pub trait Administration {
 
     /// The rows of the function's result.
     fn replication(&self, _call: ReplicationCall<'_>) -> Result<Vec<Vec<datum::Datum>>> {
-        Err(ExprError::unsupported("a function of logical replication in this place"))
+        Err(SqlError::not_supported("a function of logical replication in this place"))
     }
 
     /// On all nodes.
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
-        Err(ExprError::unsupported("resetting statistics"))
+        Err(SqlError::not_supported("resetting statistics"))
     }
 }
 

@@ -1,6 +1,7 @@
 //! What functions may ask about the connection and its transaction.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
+use sql_error::SqlError;
 
 /// The client, its role and its server.
 pub trait ConnectionInfo {
@@ -59,7 +60,7 @@ pub trait ConnectionInfo {
 /// Transaction ids and snapshots.
 pub trait TransactionInfo {
     fn transaction_id(&self) -> Result<i64> {
-        Err(ExprError::unsupported("txid_current()"))
+        Err(SqlError::not_supported("txid_current()"))
     }
 
     /// `None` where no transaction id has been assigned.
@@ -69,11 +70,11 @@ pub trait TransactionInfo {
 
     /// `committed`, `aborted`, `in progress`, or `None` when it is too old to know.
     fn transaction_status(&self, _id: i64) -> Result<Option<String>> {
-        Err(ExprError::unsupported("txid_status()"))
+        Err(SqlError::not_supported("txid_status()"))
     }
 
     /// What SET TRANSACTION SNAPSHOT takes to see the same.
     fn export_snapshot(&self) -> Result<String> {
-        Err(ExprError::unsupported("pg_export_snapshot()"))
+        Err(SqlError::not_supported("pg_export_snapshot()"))
     }
 }

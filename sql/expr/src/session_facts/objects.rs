@@ -1,7 +1,8 @@
 //! What functions may ask about the objects of the catalog.
 
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use datum::TypeContext;
+use sql_error::SqlError;
 
 /// Translates between names and OIDs under the search path.
 pub trait ObjectNames {
@@ -88,7 +89,7 @@ pub trait ObjectNames {
 pub trait ObjectDefinitions {
     /// `pg_get_serial_sequence(table, column)`: the qualified name.
     fn serial_sequence(&self, _table: &str, _column: &str) -> Result<Option<String>> {
-        Err(ExprError::unsupported("pg_get_serial_sequence()"))
+        Err(SqlError::not_supported("pg_get_serial_sequence()"))
     }
 
     /// `pg_get_indexdef(oid, column, pretty)`; column 0 is the whole statement.
@@ -165,7 +166,7 @@ pub trait ObjectDefinitions {
 
     /// `pg_describe_object`.
     fn describe_object(&self, _class: u32, _object: u32, _column: i32) -> Result<Option<String>> {
-        Err(ExprError::unsupported("pg_describe_object()"))
+        Err(SqlError::not_supported("pg_describe_object()"))
     }
 
     /// `pg_class.relfilenode`; `None` for a relation without storage.
@@ -199,7 +200,7 @@ pub trait PrivilegeInquiry {
         _object: &ObjectName<'_>,
         _privilege: &str,
     ) -> Result<Option<bool>> {
-        Err(ExprError::unsupported("asking for privileges"))
+        Err(SqlError::not_supported("asking for privileges"))
     }
 
     /// `pg_has_role`.
@@ -209,7 +210,7 @@ pub trait PrivilegeInquiry {
         _role: &ObjectName<'_>,
         _privilege: &str,
     ) -> Result<bool> {
-        Err(ExprError::unsupported("pg_has_role()"))
+        Err(SqlError::not_supported("pg_has_role()"))
     }
 }
 
@@ -217,20 +218,20 @@ pub trait PrivilegeInquiry {
 pub trait ObjectSizes {
     /// How many rows the last ANALYZE of a table counted; 0 without one.
     fn analyzed_rows(&self, _relation: u32) -> Result<i64> {
-        Err(ExprError::unsupported("pg_stat_get_live_tuples()"))
+        Err(SqlError::not_supported("pg_stat_get_live_tuples()"))
     }
 
     /// An estimate in bytes; `None`: no such relation.
     fn relation_size(&self, _relation: u32, _which: RelationSize) -> Result<Option<i64>> {
-        Err(ExprError::unsupported("pg_relation_size()"))
+        Err(SqlError::not_supported("pg_relation_size()"))
     }
 
     fn database_size(&self, _database: &ObjectName<'_>) -> Result<Option<i64>> {
-        Err(ExprError::unsupported("pg_database_size()"))
+        Err(SqlError::not_supported("pg_database_size()"))
     }
 
     fn tablespace_size(&self, _tablespace: &ObjectName<'_>) -> Result<Option<i64>> {
-        Err(ExprError::unsupported("pg_tablespace_size()"))
+        Err(SqlError::not_supported("pg_tablespace_size()"))
     }
 }
 

@@ -16,6 +16,7 @@ pub use path_call::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
 pub use table_call::table_function;
 
 use crate::tree::{BoundFunction, Expr, FuncRef, FunctionDef, Position};
+pub use datum::json_options::ItemType;
 use datum::{ColumnType, SqlType};
 use std::sync::{Arc, LazyLock};
 
@@ -40,15 +41,6 @@ static DEFINITIONS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
 /// For plans that arrive from another node.
 pub(crate) fn definitions() -> &'static [FunctionDef] {
     &DEFINITIONS
-}
-
-/// What IS JSON asks of the outermost value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ItemType {
-    Any,
-    Scalar,
-    Array,
-    Object,
 }
 
 /// JSON_OBJECT over keys and values in turn. `ty` is json or jsonb.

@@ -4,10 +4,12 @@
 //! `CASE WHEN outcome(..) = EMPTY THEN default ELSE value(..) END`.
 
 use super::{Function, call, prints_alike};
-use crate::error::{ExprError, Result};
+use crate::error::Result;
 use crate::resolve::Resolver;
 use crate::tree::{Comparison, Expr};
+pub use datum::json_options::{Behavior, PathFunction, Wrapper};
 use datum::{ColumnType, Datum, SqlType, TypeContext};
+use sql_error::SqlError;
 
 // The positions of the arguments. Names and values of variables alternate from `VARIABLES` on.
 pub const DOCUMENT: usize = 0;
@@ -22,34 +24,6 @@ pub const VARIABLES: usize = 6;
 pub const FOUND: i32 = 0;
 pub const EMPTY: i32 = 1;
 pub const FAILED: i32 = 2;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PathFunction {
-    Exists,
-    Value,
-    Query,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Wrapper {
-    Without,
-    /// Only around several items.
-    Conditional,
-    Unconditional,
-}
-
-/// What ON EMPTY or ON ERROR asks for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Behavior {
-    Error,
-    Null,
-    True,
-    False,
-    Unknown,
-    EmptyArray,
-    EmptyObject,
-    Default,
-}
 
 #[derive(Clone, Copy, Debug)]
 pub struct PathOptions {
@@ -135,7 +109,7 @@ impl PathCall {
             return Ok(call(Function::Path, args, ty, is_stable));
         }
         if args.iter().any(Expr::is_volatile) {
-            return Err(ExprError::unsupported(
+            return Err(SqlError::not_supported(
                 "a computed DEFAULT in a SQL/JSON function with volatile arguments",
             ));
         }

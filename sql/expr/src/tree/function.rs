@@ -4,12 +4,13 @@ use super::{Comparison, Expr};
 use crate::accumulator::Accumulator;
 use crate::context::EvalContext;
 use crate::ctype::Ctype;
-use crate::error::{EvalResult, ExprError, Result};
+use crate::error::{EvalResult, Result};
 use crate::window::WindowFunction;
 use crate::work::weight_of;
 use datum::{ColumnType, Datum, RecordShape, Since, SqlType};
 use metering::{ALLOWANCE, STEP};
 use serde::{Deserialize, Serialize};
+use sql_error::SqlError;
 use std::fmt;
 use std::sync::Arc;
 
@@ -280,7 +281,7 @@ impl BoundFunction {
     /// Evaluates a scalar function. The one entry for the row path and for DataFusion.
     pub fn call(&self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
         let FunctionKind::Scalar(kernel) = self.def.0.kind else {
-            return Err(ExprError::internal(format!("{} is not a scalar function", self.def.name)));
+            return Err(SqlError::internal(format!("{} is not a scalar function", self.def.name)));
         };
         if self.variadic_array {
             let Some(args) = self.expand_variadic(args)? else { return Ok(Datum::Null) };
@@ -295,7 +296,7 @@ impl BoundFunction {
     /// The rows of a set-returning function.
     pub fn call_set(&self, args: &[Datum], ctx: &EvalContext<'_>) -> Result<Vec<Vec<Datum>>> {
         let FunctionKind::Set { kernel, .. } = &self.def.0.kind else {
-            return Err(ExprError::internal(format!("{} does not return a set", self.def.name)));
+            return Err(SqlError::internal(format!("{} does not return a set", self.def.name)));
         };
         if self.def.0.strict && args.iter().any(Datum::is_null) {
             return Ok(Vec::new());
@@ -312,7 +313,7 @@ impl BoundFunction {
         match &self.def.0.kind {
             FunctionKind::Aggregate(def) => Ok((def.new)(self)),
             FunctionKind::Scalar(_) | FunctionKind::Set { .. } | FunctionKind::Window(_) => {
-                Err(ExprError::internal(format!("{} is not an aggregate", self.def.name)))
+                Err(SqlError::internal(format!("{} is not an aggregate", self.def.name)))
             }
         }
     }
@@ -327,7 +328,7 @@ impl BoundFunction {
             // format() takes a null array for an empty one. concat() and the others answer null.
             Datum::Null if self.def.name == "format" => Ok(Some(first.to_vec())),
             Datum::Null => Ok(None),
-            _ => Err(ExprError::datatype_mismatch("VARIADIC argument must be an array")),
+            _ => Err(SqlError::datatype_mismatch("VARIADIC argument must be an array")),
         }
     }
 }

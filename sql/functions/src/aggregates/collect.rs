@@ -5,7 +5,8 @@ use crate::json_build;
 use datum::{ColumnType, Datum, Jsonb, SqlType};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result, stack_arrays};
+use expr::{Accumulator, EvalContext, EvalResult, Result, stack_arrays};
+use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -70,7 +71,7 @@ impl Accumulator for Arrays {
     fn update(&mut self, args: &[Datum], _: &EvalContext<'_>) -> Result<()> {
         let value = first(args);
         if self.nested && value.is_null() {
-            return Err(ExprError::new("22004", "cannot accumulate null arrays"));
+            return Err(SqlError::new("22004", "cannot accumulate null arrays"));
         }
         self.bytes.grow(value.size_bytes())?;
         self.items.push(value.clone());
@@ -93,7 +94,7 @@ impl Accumulator for Arrays {
         }
         if self.nested {
             return stack_arrays(self.element.clone(), self.items.clone()).map_err(|_| {
-                ExprError::new("2202E", "cannot accumulate arrays of different dimensionality")
+                SqlError::new("2202E", "cannot accumulate arrays of different dimensionality")
             });
         }
         Ok(Datum::array(self.element.clone(), self.items.clone()))
@@ -270,7 +271,7 @@ impl JsonMap {
             ctx.charge(key.len())?;
             if !seen.insert(key) {
                 let message = format!("duplicate JSON object key value: \"{key}\"");
-                return Err(ExprError::new("22030", message));
+                return Err(SqlError::new("22030", message));
             }
         }
         Ok(())
@@ -286,7 +287,7 @@ impl Accumulator for JsonMap {
             } else {
                 "null value not allowed for object key"
             };
-            return Err(ExprError::new(if self.binary { "22023" } else { "22004" }, message));
+            return Err(SqlError::new(if self.binary { "22023" } else { "22004" }, message));
         }
         let key = json_build::key_text(key, &self.types[0], ctx)?;
         self.bytes.grow(size_of::<String>() + key.len() + value.size_bytes())?;

@@ -8,7 +8,8 @@ use crate::strings::bit_strings;
 use crate::{multiranges, ranges};
 use datum::{Datum, SqlType};
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result};
+use expr::{Accumulator, EvalContext, EvalResult, Result};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     for (signature, new) in EXTREMES {
@@ -133,7 +134,7 @@ impl Accumulator for Extreme {
         {
             let message =
                 format!("could not identify a comparison function for type {}", ty.name());
-            return Err(ExprError::new("42883", message));
+            return Err(SqlError::new("42883", message));
         }
         self.add(first(args));
         Ok(())

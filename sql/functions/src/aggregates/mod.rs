@@ -12,10 +12,11 @@ pub(crate) use logic::register_extremes;
 
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{Accumulator, BoundFunction, ExprError};
+use expr::{Accumulator, BoundFunction};
+use sql_error::SqlError;
 
-fn foreign_state() -> ExprError {
-    ExprError::internal("merging the state of another aggregate")
+fn foreign_state() -> SqlError {
+    SqlError::internal("merging the state of another aggregate")
 }
 
 fn first(args: &[Datum]) -> &Datum {

@@ -4,7 +4,8 @@
 use super::foreign_state;
 use datum::{ArrayValue, Datum, Interval, SqlType};
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, FunctionKind, Result};
+use expr::{Accumulator, EvalContext, EvalResult, FunctionKind, Result};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     for signature in [
@@ -69,7 +70,7 @@ impl Sorted {
 
     fn at(&self, fraction: f64) -> EvalResult {
         if !(0.0..=1.0).contains(&fraction) {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "22003",
                 format!("percentile value {fraction} is not between 0 and 1"),
             ));
@@ -110,7 +111,7 @@ fn between(low: &Datum, high: &Datum, share: f64) -> EvalResult {
             let step: Interval = high.checked_sub(*low)?.checked_mul(share)?;
             Ok(Datum::Interval(low.checked_add(step)?))
         }
-        _ => Err(ExprError::internal("percentile_cont over a type without distance")),
+        _ => Err(SqlError::internal("percentile_cont over a type without distance")),
     }
 }
 

@@ -4,7 +4,8 @@ use super::{first, foreign_state};
 use datum::numeric::NumericSum;
 use datum::{Datum, Interval, Numeric};
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, FunctionKind, Result};
+use expr::{Accumulator, EvalContext, EvalResult, FunctionKind, Result};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     unordered(r.aggregate("count() int8", |_| Box::new(CountRows::default())));
@@ -138,7 +139,7 @@ impl Accumulator for Integers {
         if self.wide {
             return Ok(Datum::Numeric(total()));
         }
-        i64::try_from(self.total).map(Datum::Int8).map_err(|_| ExprError::out_of_range("bigint"))
+        i64::try_from(self.total).map(Datum::Int8).map_err(|_| SqlError::out_of_range("bigint"))
     }
 }
 
@@ -195,7 +196,7 @@ impl Floats {
     fn add(&mut self, value: f64) -> Result<()> {
         let next = self.total + value;
         if next.is_infinite() && self.total.is_finite() && value.is_finite() {
-            return Err(ExprError::new("22003", "value out of range: overflow"));
+            return Err(SqlError::new("22003", "value out of range: overflow"));
         }
         self.total = if self.single { f64::from(next as f32) } else { next };
         Ok(())
@@ -231,7 +232,7 @@ impl Accumulator for Floats {
             (_, false, true) => {
                 let total = self.total as f32;
                 if total.is_infinite() && self.total.is_finite() {
-                    return Err(ExprError::new("22003", "value out of range: overflow"));
+                    return Err(SqlError::new("22003", "value out of range: overflow"));
                 }
                 Datum::Float4(total)
             }

@@ -4,7 +4,8 @@ use super::{first, foreign_state};
 use crate::extensions::vectors::combine;
 use datum::{Datum, SqlType, Vector, VectorType};
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, Result};
+use expr::{Accumulator, EvalContext, EvalResult, Result};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     for signature in ["sum(vector) vector", "sum(halfvec) halfvec"] {
@@ -67,7 +68,7 @@ impl Average {
         if self.count == 0 {
             self.sums = sums.collect();
         } else if count > 0 && sums.len() != self.sums.len() {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "22000",
                 format!("expected {} dimensions, not {}", self.sums.len(), sums.len()),
             ));

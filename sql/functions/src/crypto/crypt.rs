@@ -13,8 +13,9 @@ use base64ct::{Base64Bcrypt, Base64ShaCrypt, Encoding as _};
 use blowfish::Blowfish;
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
 use md5::{Digest as _, Md5};
+use sql_error::SqlError;
 use std::ops::RangeInclusive;
 
 /// For salts, whose unused last bits may have any value.
@@ -44,14 +45,14 @@ pub(crate) fn register(r: &mut Registry) {
         }
         match setting.get(..4) {
             Some("$2a$") => Ok(bcrypt(password, setting, call.ctx)?.into()),
-            Some("$2x$") => Err(ExprError::unsupported("crypt with a $2x$ salt")),
+            Some("$2x$") => Err(SqlError::not_supported("crypt with a $2x$ salt")),
             _ if setting.len() < 2 => Err(invalid_salt()),
             _ if setting.starts_with("$5$") || setting.starts_with("$6$") => {
                 Ok(sha_crypt::hash(password, setting, call.ctx)?.into())
             }
             // PostgreSQL takes the mark of an unknown algorithm for a salt of DES, and hashes weakly without notice.
             _ if setting.starts_with('$') => {
-                Err(ExprError::unsupported("crypt with this algorithm"))
+                Err(SqlError::not_supported("crypt with this algorithm"))
             }
             _ => Ok(des_crypt::hash(password, setting, call.ctx)?.into()),
         }
@@ -63,7 +64,7 @@ pub(crate) fn register(r: &mut Registry) {
 }
 
 fn gen_salt(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
-    let failed = |why: &str| Err(ExprError::invalid_parameter(format!("gen_salt: {why}")));
+    let failed = |why: &str| Err(SqlError::invalid_parameter(format!("gen_salt: {why}")));
     let bcrypt_salt = |cost: i32| {
         let salt = BCRYPT_BASE64.encode(rand::random::<[u8; 16]>());
         Ok(format!("$2a${cost:02}${salt}").into())
@@ -174,6 +175,6 @@ pub(super) fn digit(bits: usize) -> char {
     char::from(DIGITS[bits % 64])
 }
 
-pub(super) fn invalid_salt() -> ExprError {
-    ExprError::invalid_parameter("invalid salt")
+pub(super) fn invalid_salt() -> SqlError {
+    SqlError::invalid_parameter("invalid salt")
 }

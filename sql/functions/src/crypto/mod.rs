@@ -10,11 +10,12 @@ mod sha_crypt;
 use crate::args::{bytes, int4, mismatch, text};
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
 use hmac::{EagerHash, Hmac, KeyInit as _, Mac as _};
 use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
+use sql_error::SqlError;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
@@ -43,7 +44,7 @@ pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
     r.strict("gen_random_bytes(int4) bytea", |args, _| {
         let Ok(count @ 1..=RANDOM_BYTES_MAX) = usize::try_from(int4(args, 0)?) else {
-            return Err(ExprError::new("39000", "Length not in range"));
+            return Err(SqlError::new("39000", "Length not in range"));
         };
         let mut random = vec![0; count];
         rand::fill(&mut random[..]);
@@ -71,7 +72,7 @@ fn hash(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         "sha256" | "sha-256" => hash_with::<Sha256>(data, key),
         "sha384" | "sha-384" => hash_with::<Sha384>(data, key),
         "sha512" | "sha-512" => hash_with::<Sha512>(data, key),
-        _ => Err(ExprError::invalid_parameter(format!(
+        _ => Err(SqlError::invalid_parameter(format!(
             "Cannot use \"{algorithm}\": No such hash algorithm"
         ))),
     }
@@ -79,7 +80,7 @@ fn hash(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 
 fn hash_with<D: EagerHash>(data: &[u8], key: Option<&[u8]>) -> EvalResult {
     let Some(key) = key else { return Ok(Datum::bytea(D::digest(data))) };
-    let mac = Hmac::<D>::new_from_slice(key).map_err(|e| ExprError::internal(e.to_string()))?;
+    let mac = Hmac::<D>::new_from_slice(key).map_err(|e| SqlError::internal(e.to_string()))?;
     Ok(Datum::bytea(mac.chain_update(data).finalize().into_bytes()))
 }
 

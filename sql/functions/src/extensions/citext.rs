@@ -6,10 +6,9 @@
 use crate::args::{int4, text, text_or};
 use datum::{Datum, SqlType};
 use expr::registry::{self, Registry};
-use expr::{
-    ArgPattern, Ctype, EvalResult, ExprError, FunctionDef, FunctionKind, Invocation, Result,
-};
+use expr::{ArgPattern, Ctype, EvalResult, FunctionDef, FunctionKind, Invocation, Result};
 use metering::Metered;
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     for symbol in ["~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"] {
@@ -97,6 +96,6 @@ fn text_overload(overloads: &[FunctionDef], count: usize) -> Option<&FunctionKin
     found.map(|def| &def.kind)
 }
 
-fn no_text_overload(call: &Invocation<'_>) -> ExprError {
-    ExprError::internal(format!("{} has no overload for text", call.bound.def.name))
+fn no_text_overload(call: &Invocation<'_>) -> SqlError {
+    SqlError::internal(format!("{} has no overload for text", call.bound.def.name))
 }

@@ -3,8 +3,9 @@
 use crate::args::{int4, int4_or, text};
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
 use metering::Metered;
+use sql_error::SqlError;
 
 /// Of the arguments of `levenshtein` and `metaphone`.
 const CHARS_MAX: usize = 255;
@@ -31,14 +32,14 @@ pub(crate) fn register(r: &mut Registry) {
         match length {
             _ if word.is_empty() => Ok("".into()),
             _ if word.len() > CHARS_MAX || length > CHARS_MAX as i32 => Err(too_long("metaphone")),
-            ..=0 => Err(ExprError::new("2200F", "output cannot be empty string")),
+            ..=0 => Err(SqlError::new("2200F", "output cannot be empty string")),
             _ => Ok(metaphone(word, length as usize).into()),
         }
     });
 }
 
-fn too_long(function: &str) -> ExprError {
-    ExprError::invalid_parameter(format!(
+fn too_long(function: &str) -> SqlError {
+    SqlError::invalid_parameter(format!(
         "{function} argument exceeds maximum length of {CHARS_MAX} characters"
     ))
 }

@@ -6,7 +6,8 @@ use expr::cast::hstore::{from_array, from_datums, subscript_error, to_json};
 use expr::cast::{output_text, parse_input};
 use expr::limits::{check_bytes, check_items};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -81,7 +82,7 @@ fn edits(r: &mut Registry) {
     // What `SET map[key] = value` computes.
     r.lenient("hstore_assign(hstore, text, text) hstore", |args, _| {
         let key = args[1].as_str().ok_or_else(|| {
-            ExprError::new("22004", "hstore subscript in assignment must not be null")
+            SqlError::new("22004", "hstore subscript in assignment must not be null")
         })?;
         let old = (!args[0].is_null()).then(|| hstore(args, 0)).transpose()?;
         Ok(map_of(
@@ -165,7 +166,7 @@ fn from_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 fn populate_record(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     if !call.arg_type(0).is_record() {
-        return Err(ExprError::datatype_mismatch("first argument must be a rowtype"));
+        return Err(SqlError::datatype_mismatch("first argument must be a rowtype"));
     }
     let (Datum::Record(record), Datum::Hstore(map)) = (record_argument(args, call), &args[1])
     else {

@@ -7,7 +7,8 @@ use datum::boolean_query::BooleanQuery;
 use datum::{Datum, SqlType};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -58,7 +59,7 @@ fn integers(args: &[Datum], index: usize) -> Result<Vec<i32>> {
     let items = args[index].as_array().map_or(&args[index..=index], |array| &array.items);
     let integer = |item: &Datum| match item {
         Datum::Int4(value) => Ok(*value),
-        Datum::Null => Err(ExprError::new("22004", "array must not contain nulls")),
+        Datum::Null => Err(SqlError::new("22004", "array must not contain nulls")),
         _ => mismatch(args),
     };
     items.iter().map(integer).collect()
@@ -80,7 +81,7 @@ fn sorted(args: &[Datum], direction: &str) -> EvalResult {
         "asc" => all.sort_unstable(),
         "desc" => all.sort_unstable_by(|a, b| b.cmp(a)),
         _ => {
-            return Err(ExprError::invalid_parameter(
+            return Err(SqlError::invalid_parameter(
                 "second parameter must be \"ASC\" or \"DESC\"",
             ));
         }

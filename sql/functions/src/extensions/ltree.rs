@@ -6,7 +6,8 @@ use datum::ltree::{self, LabelPattern, PathPattern, labels};
 use datum::{Datum, SqlType};
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Kernel, Result};
+use expr::{EvalContext, EvalResult, Invocation, Kernel, Result};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     let tests: [(&str, &str, &str, Kernel); 5] = [
@@ -77,7 +78,7 @@ fn check_work(path_bytes: usize, pattern_bytes: usize, ctx: &EvalContext<'_>) ->
     const WORK_MAX: usize = 1 << 26;
     match path_bytes * pattern_bytes {
         work @ ..WORK_MAX => ctx.charge(work + STEP),
-        _ => Err(ExprError::new("54001", "the pattern is too complex for a path of this length")),
+        _ => Err(SqlError::new("54001", "the pattern is too complex for a path of this length")),
     }
 }
 
@@ -86,10 +87,10 @@ fn each(value: &Datum) -> Result<&[Datum]> {
     match value.as_array() {
         None => Ok(std::slice::from_ref(value)),
         Some(array) if array.dims.len() > 1 => {
-            Err(ExprError::new("2202E", "array must be one-dimensional"))
+            Err(SqlError::new("2202E", "array must be one-dimensional"))
         }
         Some(array) if array.items.contains(&Datum::Null) => {
-            Err(ExprError::new("22004", "array must not contain nulls"))
+            Err(SqlError::new("22004", "array must not contain nulls"))
         }
         Some(array) => Ok(&array.items),
     }
@@ -125,7 +126,7 @@ fn path_of(labels: &[&str]) -> EvalResult {
 fn part(args: &[Datum], start: i64, end: i64) -> EvalResult {
     let labels = Vec::from_iter(labels(text(args, 0)?));
     if !(0..labels.len() as i64).contains(&start) || end < start {
-        return Err(ExprError::invalid_parameter("invalid positions"));
+        return Err(SqlError::invalid_parameter("invalid positions"));
     }
     path_of(&labels[start as usize..labels.len().min(end as usize)])
 }

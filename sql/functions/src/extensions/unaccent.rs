@@ -16,7 +16,7 @@ pub(crate) fn register(r: &mut Registry) {
     r.strict("unaccent(regdictionary, text) text", |args, _| {
         match Dictionary::from_oid(oid(args, 0)?)? {
             Dictionary::Unaccent => Ok(unaccent(text(args, 1)?).into()),
-            other => Err(expr::ExprError::unsupported(format!(
+            other => Err(sql_error::SqlError::not_supported(format!(
                 "unaccent with the dictionary {}",
                 other.name()
             ))),

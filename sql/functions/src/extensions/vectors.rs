@@ -4,7 +4,8 @@ use crate::args::{bits, int4, vector};
 use crate::operators::compare;
 use datum::{BitString, Datum, Vector};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Result};
+use expr::{EvalResult, Result};
+use sql_error::SqlError;
 
 /// Signatures are static, so those of each type are put together at compile time.
 macro_rules! register_common {
@@ -88,14 +89,14 @@ pub(crate) fn combine(
     a.check_pair(b)?;
     let values = a.values().iter().zip(b.values()).map(|(a, b)| operation(*a, *b));
     Vector::new(a.ty(), values.collect())
-        .map_err(|_| ExprError::new("22003", "value out of range: overflow"))
+        .map_err(|_| SqlError::new("22003", "value out of range: overflow"))
 }
 
 fn multiply(a: &Vector, b: &Vector) -> EvalResult {
     let product = combine(a, b, |a, b| a * b)?;
     let mut elements = product.values().iter().zip(a.values().iter().zip(b.values()));
     if elements.any(|(product, (a, b))| *product == 0.0 && *a != 0.0 && *b != 0.0) {
-        return Err(ExprError::new("22003", "value out of range: underflow"));
+        return Err(SqlError::new("22003", "value out of range: underflow"));
     }
     Ok(product.into())
 }
@@ -123,7 +124,7 @@ fn measure(args: &[Datum], distance: fn(&Vector, &Vector) -> datum::Result<f64>)
 fn count_bits(args: &[Datum], operation: impl Fn(u8, u8) -> u8) -> Result<f64> {
     let (a, b) = (bits(args, 0)?, bits(args, 1)?);
     if a.len() != b.len() {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "22000",
             format!("different bit lengths {} and {}", a.len(), b.len()),
         ));

@@ -3,7 +3,8 @@
 use crate::args::{mismatch, text};
 use datum::{Datum, Numeric};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::str::FromStr;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -98,7 +99,7 @@ fn parse(template: &str) -> Result<Template> {
                 }
                 '.' | 'D' | 'd' => {
                     if after_point {
-                        return Err(ExprError::new("42601", "multiple decimal points"));
+                        return Err(SqlError::new("42601", "multiple decimal points"));
                     }
                     after_point = true;
                     parsed.marks.push(Mark::Point);
@@ -396,7 +397,7 @@ fn read(input: &str, template: &str) -> EvalResult {
         }
     }
     if digits.trim_end_matches('.').is_empty() {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "22P02",
             format!(
                 "invalid input syntax for type numeric: \"{}\"",
@@ -415,7 +416,7 @@ fn read(input: &str, template: &str) -> EvalResult {
 /// Accepts only the standard form of a numeral, and ignores the text after it.
 fn read_roman(input: &str, template: &Template) -> EvalResult {
     if template.marks.iter().any(|mark| !matches!(mark, Mark::Literal(_))) {
-        return Err(ExprError::new("42601", "\"RN\" is incompatible with other formats"));
+        return Err(SqlError::new("42601", "\"RN\" is incompatible with other formats"));
     }
     let worth = |c: char| {
         let at = "IVXLCDM".find(c.to_ascii_uppercase())?;
@@ -429,7 +430,7 @@ fn read_roman(input: &str, template: &Template) -> EvalResult {
     };
     let value = Numeric::from(letters.iter().enumerate().map(signed).sum::<i64>());
     if !roman(&value, false).eq_ignore_ascii_case(&input[..letters.len()]) {
-        return Err(ExprError::new("22P02", "invalid Roman numeral"));
+        return Err(SqlError::new("22P02", "invalid Roman numeral"));
     }
     Ok(value.into())
 }

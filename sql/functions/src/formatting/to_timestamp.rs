@@ -11,7 +11,8 @@ use datum::datetime::{self, MICROS_PER_SECOND};
 use datum::{ColumnType, Datum, TimeZone};
 use expr::cast::local_to_utc;
 use expr::registry::Registry;
-use expr::{ExprError, Result, Volatility};
+use expr::{Result, Volatility};
+use sql_error::SqlError;
 
 const ABBREVIATION_BYTES_MAX: usize = 10;
 
@@ -112,9 +113,9 @@ fn skip_literal<'a>(rest: &'a str, literal: &str) -> &'a str {
     rest
 }
 
-fn invalid(key: &str, rest: &str) -> ExprError {
+fn invalid(key: &str, rest: &str) -> SqlError {
     let shown: String = rest.chars().take(key.len().max(2)).collect();
-    ExprError::new("22007", format!("invalid value \"{shown}\" for \"{key}\""))
+    SqlError::new("22007", format!("invalid value \"{shown}\" for \"{key}\""))
 }
 
 /// Digits, at most `width` where fields touch, or four and more for years.
@@ -217,7 +218,7 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
         "HH" | "HH12" => {
             let (value, after) = narrow(2)?;
             if !(1..=12).contains(&value) {
-                return Err(ExprError::new(
+                return Err(SqlError::new(
                     "22007",
                     format!("hour \"{value}\" is invalid for the 12-hour clock"),
                 )
@@ -343,13 +344,13 @@ fn month_name<'a>(key: &str, rest: &'a str) -> Result<(i64, &'a str)> {
         }
     }
     let word: String = rest.chars().take_while(|c| c.is_alphanumeric()).collect();
-    Err(ExprError::new("22007", format!("invalid value \"{word}\" for \"{key}\""))
+    Err(SqlError::new("22007", format!("invalid value \"{word}\" for \"{key}\""))
         .with_detail("The given value did not match any of the allowed values for this field."))
 }
 
 impl Found {
-    fn out_of_range(input: &str) -> ExprError {
-        ExprError::new("22008", format!("date/time field value out of range: \"{input}\""))
+    fn out_of_range(input: &str) -> SqlError {
+        SqlError::new("22008", format!("date/time field value out of range: \"{input}\""))
     }
 
     fn date(&self, input: &str) -> Result<i32> {

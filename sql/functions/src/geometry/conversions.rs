@@ -7,7 +7,8 @@ use datum::{Datum, Figure, FigureType, SqlType};
 use expr::cast::geometry::{bounds, convert, inscribed};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     for (name, sources) in [
@@ -31,7 +32,7 @@ pub(super) fn register(r: &mut Registry) {
     });
     r.strict("lseg(point, point) lseg", |args, _| Ok(Figure::Lseg(segment(args)?).into()));
     r.strict("line(point, point) line", |args, _| match segment(args)? {
-        Segment(a, b) if a.is_close_to(b) => Err(ExprError::invalid_parameter(
+        Segment(a, b) if a.is_close_to(b) => Err(SqlError::invalid_parameter(
             "invalid line specification: must be two distinct points",
         )),
         segment => checked(Figure::Line(segment.line()), args),
@@ -44,7 +45,7 @@ pub(super) fn register(r: &mut Registry) {
     });
     r.strict("circle(point, float8) circle", |args, _| match float8(args, 1)? {
         // A stored circle is checked when it is read.
-        ..0.0 => Err(ExprError::invalid_parameter("the radius of a circle cannot be negative")),
+        ..0.0 => Err(SqlError::invalid_parameter("the radius of a circle cannot be negative")),
         radius => Ok(Figure::Circle { center: point(args, 0)?, radius }.into()),
     });
     r.strict("polygon(int4, circle) polygon", |args, _| match figure(args, 1)? {

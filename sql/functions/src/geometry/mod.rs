@@ -17,7 +17,8 @@ use crate::args::{figure, mismatch};
 use datum::figure::Point;
 use datum::{Datum, Figure};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Kernel, Result};
+use expr::{EvalResult, Kernel, Result};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     conversions::register(r);
@@ -71,7 +72,7 @@ fn checked(result: impl Into<Datum>, args: &[Datum]) -> EvalResult {
     let result = result.into();
     match is_finite(&result) || !args.iter().all(is_finite) {
         true => Ok(result),
-        false => Err(ExprError::new("22003", "value out of range: overflow")),
+        false => Err(SqlError::new("22003", "value out of range: overflow")),
     }
 }
 

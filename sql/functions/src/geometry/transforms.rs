@@ -4,8 +4,9 @@ use super::{checked, figure, operators, point};
 use crate::args::mismatch;
 use datum::figure::{Point, Rectangle};
 use datum::{Datum, Figure};
+use expr::EvalResult;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError};
+use sql_error::SqlError;
 
 const PAIRS: &str = "point box:point path:point circle:point";
 
@@ -28,7 +29,7 @@ pub(super) fn register(r: &mut Registry) {
         let by = point(args, 1)?;
         let square = by.x * by.x + by.y * by.y;
         if square == 0.0 {
-            return Err(ExprError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         let divided = |own: Point| Point {
             x: (own.x * by.x + own.y * by.y) / square,

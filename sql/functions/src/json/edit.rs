@@ -4,9 +4,10 @@ use crate::args::{boolean, jsonb};
 use crate::operators::{own, path_of, position};
 use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb};
+use expr::Result;
 use expr::limits::check_items;
 use expr::registry::Registry;
-use expr::{ExprError, Result};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -38,8 +39,8 @@ pub(crate) fn register(r: &mut Registry) {
                 let path = path_of(args, 1)?;
                 apply(jsonb(args, 0)?, &path, 0, &Jsonb::Null, Change::Delete).map(own)
             }
-            Some("raise_exception") => Err(ExprError::new("22004", "JSON value must not be null")),
-            _ => Err(ExprError::invalid_parameter(
+            Some("raise_exception") => Err(SqlError::new("22004", "JSON value must not be null")),
+            _ => Err(SqlError::invalid_parameter(
                 "null_value_treatment must be \"delete_key\", \"return_target\", \"use_json_null\", or \"raise_exception\"",
             )),
         }
@@ -60,7 +61,7 @@ fn edit(args: &[Datum], change: Change) -> Result<Datum> {
     let path = path_of(args, 1)?;
     let target = jsonb(args, 0)?;
     if !matches!(&**target, Jsonb::Object(_) | Jsonb::Array(_)) {
-        return Err(ExprError::invalid_parameter("cannot set path in scalar"));
+        return Err(SqlError::invalid_parameter("cannot set path in scalar"));
     }
     let edited = apply(target, &path, 0, jsonb(args, 2)?, change)?;
     crate::json_build::check_depth(&edited)?;
@@ -76,7 +77,7 @@ fn apply(
 ) -> Result<Jsonb> {
     let Some(part) = path.get(depth) else { return Ok(value.clone()) };
     let part = part.as_deref().ok_or_else(|| {
-        ExprError::new("22004", format!("path element at position {} is null", depth + 1))
+        SqlError::new("22004", format!("path element at position {} is null", depth + 1))
     })?;
     let last = depth + 1 == path.len();
     match value {
@@ -85,7 +86,7 @@ fn apply(
             let at = entries.iter().position(|(key, _)| **key == *part);
             match (at, last, change) {
                 (Some(_), true, Change::InsertBefore | Change::InsertAfter) => {
-                    return Err(ExprError::invalid_parameter("cannot replace existing key")
+                    return Err(SqlError::invalid_parameter("cannot replace existing key")
                         .with_hint("Try using the function jsonb_set to replace key value."));
                 }
                 (Some(at), true, Change::Delete) => {
@@ -104,7 +105,7 @@ fn apply(
         }
         Jsonb::Array(items) => {
             let index: i32 = part.trim_start_blanks().parse().map_err(|_| {
-                ExprError::new(
+                SqlError::new(
                     "22P02",
                     format!("path element at position {} is not an integer: \"{part}\"", depth + 1),
                 )

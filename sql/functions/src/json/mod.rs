@@ -13,7 +13,8 @@ use crate::strings::text::variadic_type;
 use datum::{Datum, Jsonb, SqlType};
 use expr::limits::{check_bytes, push_json_string};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -95,13 +96,13 @@ fn register_builders(r: &mut Registry) {
             let pairs = array(args, 0)?;
             match pairs.dims.as_slice() {
                 [] | [_] if pairs.len() % 2 != 0 => {
-                    return Err(ExprError::new("2202E", "array must have even number of elements"));
+                    return Err(SqlError::new("2202E", "array must have even number of elements"));
                 }
                 [_, inner] if inner.length != 2 => {
-                    return Err(ExprError::new("2202E", "array must have two columns"));
+                    return Err(SqlError::new("2202E", "array must have two columns"));
                 }
                 [_, _, ..] if pairs.dims.len() > 2 => {
-                    return Err(ExprError::new("2202E", "wrong number of array subscripts"));
+                    return Err(SqlError::new("2202E", "wrong number of array subscripts"));
                 }
                 _ => {}
             }
@@ -114,7 +115,7 @@ fn register_builders(r: &mut Registry) {
         r.strict(signature, |args, call| {
             let (keys, values) = (array(args, 0)?, array(args, 1)?);
             if keys.len() != values.len() {
-                return Err(ExprError::new("2202E", "mismatched array dimensions"));
+                return Err(SqlError::new("2202E", "mismatched array dimensions"));
             }
             text_object(&keys.items, &values.items, call)
         });
@@ -124,7 +125,7 @@ fn register_builders(r: &mut Registry) {
 fn build_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     if !args.len().is_multiple_of(2) {
         let which = if *call.result_type() == SqlType::Jsonb { "jsonb" } else { "json" };
-        return Err(ExprError::invalid_parameter(
+        return Err(SqlError::invalid_parameter(
             "argument list must have even number of elements",
         )
         .with_hint(format!(
@@ -138,7 +139,7 @@ fn build_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         }
         let at = index * 2;
         if pair[0].is_null() {
-            return Err(ExprError::invalid_parameter(format!(
+            return Err(SqlError::invalid_parameter(format!(
                 "argument {}: key must not be null",
                 at + 1
             ))
@@ -159,7 +160,7 @@ fn text_object(keys: &[Datum], values: &[Datum], call: &Invocation<'_>) -> EvalR
             out.push_str(", ");
         }
         let Some(key) = key.as_str() else {
-            return Err(ExprError::new("22004", "null value not allowed for object key"));
+            return Err(SqlError::new("22004", "null value not allowed for object key"));
         };
         push_json_string(key, &mut out)?;
         out.push_str(" : ");
@@ -223,8 +224,8 @@ fn indent_bytes(value: &Jsonb, depth: usize) -> usize {
     }
 }
 
-fn not_an_array(kind: &str) -> ExprError {
-    ExprError::invalid_parameter(match kind {
+fn not_an_array(kind: &str) -> SqlError {
+    SqlError::invalid_parameter(match kind {
         "object" => "cannot get array length of a non-array",
         _ => "cannot get array length of a scalar",
     })
@@ -357,14 +358,14 @@ fn jsonb_value(value: &Jsonb, call: &Invocation<'_>) -> Datum {
     if wants_text(call) { as_text(Some(value)) } else { own(value.clone()) }
 }
 
-fn cannot(_: &Invocation<'_>, kind: &str, what: &str) -> ExprError {
+fn cannot(_: &Invocation<'_>, kind: &str, what: &str) -> SqlError {
     let of = if kind == "object" { "an object" } else { "a scalar" };
-    ExprError::invalid_parameter(format!("{what} {of}"))
+    SqlError::invalid_parameter(format!("{what} {of}"))
 }
 
-fn cannot_deconstruct(call: &Invocation<'_>, kind: &str) -> ExprError {
+fn cannot_deconstruct(call: &Invocation<'_>, kind: &str) -> SqlError {
     let name = call.bound.def.name;
-    ExprError::invalid_parameter(match kind {
+    SqlError::invalid_parameter(match kind {
         "array" if name.starts_with("jsonb") => format!("cannot call {name} on a non-object"),
         "array" => "cannot deconstruct an array as an object".to_owned(),
         _ if name.starts_with("jsonb") => format!("cannot call {name} on a non-object"),
@@ -372,7 +373,7 @@ fn cannot_deconstruct(call: &Invocation<'_>, kind: &str) -> ExprError {
     })
 }
 
-fn no_keys(function: &str, kind: &str) -> ExprError {
+fn no_keys(function: &str, kind: &str) -> SqlError {
     let of = if kind == "array" { "an array" } else { "a scalar" };
-    ExprError::invalid_parameter(format!("cannot call {function} on {of}"))
+    SqlError::invalid_parameter(format!("cannot call {function} on {of}"))
 }

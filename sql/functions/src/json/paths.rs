@@ -6,7 +6,8 @@ use crate::operators::own;
 use crate::rows::one_column;
 use datum::{Datum, Jsonb};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.operator("jsonb @? jsonpath bool", exists);
@@ -38,7 +39,7 @@ fn query<'a>(args: &'a [Datum], call: &Invocation<'a>) -> Result<Query<'a>> {
         None => None,
         Some(Jsonb::Object(variables)) => Some(variables),
         Some(_) => {
-            return Err(ExprError::invalid_parameter("\"vars\" argument is not an object")
+            return Err(SqlError::invalid_parameter("\"vars\" argument is not an object")
                 .with_detail(
                     "Jsonpath parameters should be encoded as key-value pairs of \"vars\" object.",
                 ));
@@ -65,6 +66,6 @@ fn matches(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         [Jsonb::Bool(truth)] => Ok(truth.into()),
         [Jsonb::Null] => Ok(Datum::Null),
         _ if query.is_silent => Ok(Datum::Null),
-        _ => Err(ExprError::new("22038", "single boolean result is expected")),
+        _ => Err(SqlError::new("22038", "single boolean result is expected")),
     }
 }

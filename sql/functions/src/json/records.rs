@@ -10,8 +10,9 @@ use crate::rows::check_rows;
 use datum::{ArrayDim, ArrayValue, ColumnType, Datum, Jsonb, SqlType, field_name};
 use expr::cast::parse_input;
 use expr::registry::Registry;
-use expr::{BoundFunction, EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{BoundFunction, EvalResult, Invocation, Result, Volatility};
 use metering::Metered;
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ fn is_valid(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let Some(row) = call.bound.arg_types.first() else { return mismatch(args) };
     // Only the planner knows the constraints of domains.
     if has_domain(row) {
-        return Err(ExprError::unsupported("jsonb_populate_record_valid for a type with domains"));
+        return Err(SqlError::not_supported("jsonb_populate_record_valid for a type with domains"));
     }
     let populating = BoundFunction { ty: row.clone(), ..call.bound.clone() };
     let call = Invocation { ctx: call.ctx, bound: &populating };
@@ -113,12 +114,12 @@ fn objects<'a>(array: Json<'a>, call: &Invocation<'_>) -> Result<Vec<Json<'a>>> 
             (_, "object") => "an object",
             _ => "a scalar",
         };
-        ExprError::invalid_parameter(format!("cannot call {name} on {what}"))
+        SqlError::invalid_parameter(format!("cannot call {name} on {what}"))
     })?;
     check_rows(elements.len())?;
     if elements.iter().any(|element| element.kind() != "object") {
         let message = format!("argument of {name} must be an array of objects");
-        return Err(ExprError::invalid_parameter(message));
+        return Err(SqlError::invalid_parameter(message));
     }
     Ok(elements)
 }
@@ -199,12 +200,12 @@ impl Shape {
         let fields = match base {
             _ if *ty != SqlType::Record => {
                 let message = format!("first argument of {name} must be a row type");
-                return Self::of_composite(ty).ok_or_else(|| ExprError::datatype_mismatch(message));
+                return Self::of_composite(ty).ok_or_else(|| SqlError::datatype_mismatch(message));
             }
             Datum::Record(base) if has_column_list(call) => {
                 if !call.bound.columns.iter().map(|(_, ty)| &ty.ty).eq(&*base.types) {
                     let message = "function return row and query-specified return row do not match";
-                    return Err(ExprError::datatype_mismatch(message));
+                    return Err(SqlError::datatype_mismatch(message));
                 }
                 call.bound.columns.clone()
             }
@@ -216,7 +217,7 @@ impl Shape {
             }
             _ => {
                 let message = format!("could not determine row type for result of {name}");
-                return Err(ExprError::unsupported_text(message).with_hint(
+                return Err(SqlError::unsupported_text(message).with_hint(
                     "Provide a non-null record argument, or call the function in the FROM clause \
                      using a column definition list.",
                 ));
@@ -229,7 +230,7 @@ impl Shape {
     fn fill(&self, object: Json<'_>, base: &Datum, call: &Invocation<'_>) -> Result<Vec<Datum>> {
         let members = object.members()?.ok_or_else(|| {
             let what = if object.kind() == "array" { "an array" } else { "a scalar" };
-            ExprError::invalid_parameter(format!("cannot call populate_composite on {what}"))
+            SqlError::invalid_parameter(format!("cannot call populate_composite on {what}"))
         })?;
         call.ctx.charge((members.len() + self.fields.len()) * expr::work::STEP)?;
         let field = |(at, (name, ty)): (usize, &(Arc<str>, ColumnType))| {
@@ -290,16 +291,16 @@ impl Field<'_> {
                 let message = format!(
                     "number of array dimensions exceeds the maximum allowed ({DIMENSIONS_MAX})"
                 );
-                return Err(ExprError::new("54000", message));
+                return Err(SqlError::new("54000", message));
             }
             let expected = || {
-                ExprError::new("22P02", "expected JSON array")
+                SqlError::new("22P02", "expected JSON array")
                     .with_hint(format!("See the value of key \"{}\".", self.name))
             };
             let rows = level.iter().map(|part| part.elements()?.ok_or_else(expected));
             let rows = rows.collect::<Result<Vec<_>>>()?;
             if rows.iter().any(|row| row.len() != rows[0].len()) {
-                return Err(ExprError::new("22P02", "malformed JSON array").with_detail(
+                return Err(SqlError::new("22P02", "malformed JSON array").with_detail(
                     "Multidimensional arrays must have sub-arrays with matching dimensions.",
                 ));
             }

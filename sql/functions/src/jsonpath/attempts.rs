@@ -5,8 +5,9 @@
 use super::{Evaluator, Found, Item, Outcome, Query, Stop};
 use crate::operators::own;
 use datum::Datum;
+use expr::Result;
 use expr::limits::check_bytes;
-use expr::{ExprError, Result};
+use sql_error::SqlError;
 
 impl Query<'_> {
     /// The items of the path as jsonb values. With `keeps_datetimes`, dates and times keep their SQL types.
@@ -43,6 +44,6 @@ fn attempt<T>(outcome: Outcome<T>) -> Result<Result<T>> {
         Ok(value) => Ok(Ok(value)),
         Err(Stop::Data(error)) => Ok(Err(error)),
         Err(Stop::Fatal(error)) => Err(error),
-        Err(Stop::Satisfied) => Err(ExprError::internal("a jsonpath stopped at its first item")),
+        Err(Stop::Satisfied) => Err(SqlError::internal("a jsonpath stopped at its first item")),
     }
 }

@@ -6,7 +6,8 @@ use crate::json_build::to_jsonb;
 use datum::datetime::{self, MICROS_PER_SECOND};
 use datum::{Datum, Jsonb, SqlType};
 use expr::cast::local_to_utc;
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -34,7 +35,7 @@ impl<'a> Evaluator<'_, 'a> {
         let read = match template {
             Some(template) => StandardTemplate::new(template)?.read(text),
             None => read_with_templates(text).ok_or_else(|| {
-                ExprError::new("22031", format!("datetime format is not recognized: \"{text}\""))
+                SqlError::new("22031", format!("datetime format is not recognized: \"{text}\""))
                     .with_hint("Use a datetime template argument to specify the input data format.")
             }),
         };
@@ -86,10 +87,10 @@ fn read_with_templates(text: &str) -> Option<(Datum, i32)> {
     ISO_TEMPLATES.iter().find_map(|iso| iso.read(text).ok())
 }
 
-pub(super) fn needs_time_zone(from: &SqlType, to: &SqlType) -> ExprError {
+pub(super) fn needs_time_zone(from: &SqlType, to: &SqlType) -> SqlError {
     let [from, to] = [from, to].map(SqlType::catalog_name);
     let message = format!("cannot convert value from {from} to {to} without time zone usage");
-    ExprError::unsupported_text(message).with_hint("Use *_tz() function for time zone support.")
+    SqlError::unsupported_text(message).with_hint("Use *_tz() function for time zone support.")
 }
 
 /// As `to_jsonb` has it, but with the offset that the value was written with instead of the session's.

@@ -20,7 +20,8 @@ use datum::jsonpath::{Arithmetic, JsonPath, Node, Step};
 use datum::{Datum, Jsonb, JsonbObject, Numeric};
 use expr::limits::check_bytes;
 use expr::work::STEP;
-use expr::{ExprError, Invocation, Result};
+use expr::{Invocation, Result};
+use sql_error::SqlError;
 use std::borrow::Cow;
 
 /// The deepest recursion: each step of a path and each operator takes one level.
@@ -81,13 +82,13 @@ enum Stop {
     /// The caller wanted only the first item.
     Satisfied,
     /// The data does not suit the path. Inside a predicate this makes the predicate unknown.
-    Data(ExprError),
+    Data(SqlError),
     /// Always reaches the client.
-    Fatal(ExprError),
+    Fatal(SqlError),
 }
 
-impl From<ExprError> for Stop {
-    fn from(error: ExprError) -> Self {
+impl From<SqlError> for Stop {
+    fn from(error: SqlError) -> Self {
         Self::Fatal(error)
     }
 }
@@ -95,7 +96,7 @@ impl From<ExprError> for Stop {
 type Outcome<T = ()> = Result<T, Stop>;
 
 fn data_error(sqlstate: &str, message: impl Into<String>) -> Stop {
-    Stop::Data(ExprError::new(sqlstate, message))
+    Stop::Data(SqlError::new(sqlstate, message))
 }
 
 #[derive(Clone)]
@@ -179,7 +180,7 @@ impl<'a> Found<'a> {
         }
         if self.items.len() == ITEMS_MAX {
             let message = format!("a jsonpath yields more than {ITEMS_MAX} items");
-            return Err(ExprError::new("54000", message).into());
+            return Err(SqlError::new("54000", message).into());
         }
         if let Item::Json(Cow::Owned(json)) = &item {
             self.computed_bytes += json.size_bytes();
@@ -220,7 +221,7 @@ impl<'q, 'a> Evaluator<'q, 'a> {
     fn enter<'s>(&self, scope: Scope<'s, 'a>) -> Result<Scope<'s, 'a>> {
         self.query.call.ctx.charge(STEP)?;
         if scope.depth == DEPTH_MAX {
-            return Err(ExprError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new("54001", "stack depth limit exceeded"));
         }
         Ok(Scope { depth: scope.depth + 1, ..scope })
     }
@@ -286,7 +287,7 @@ impl<'q, 'a> Evaluator<'q, 'a> {
         }
         let Some(variables) = self.query.variables else { return Ok(Item::owned(Jsonb::Null)) };
         variables.get(name).map(Item::borrowed).ok_or_else(|| {
-            ExprError::new("42704", format!("could not find jsonpath variable \"{name}\""))
+            SqlError::new("42704", format!("could not find jsonpath variable \"{name}\""))
         })
     }
 

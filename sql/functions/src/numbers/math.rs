@@ -5,8 +5,9 @@ use crate::args::{float8, int4, int8, mismatch, numeric};
 use crate::operators::{overflow, power, square_root, underflow};
 use datum::{Datum, Numeric};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
 use num_traits::ToPrimitive;
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     register_rounding(r);
@@ -109,9 +110,9 @@ fn register_powers(r: &mut Registry) {
 
 fn positive(v: f64) -> Result<f64> {
     if v == 0.0 {
-        Err(ExprError::new("2201E", "cannot take logarithm of zero"))
+        Err(SqlError::new("2201E", "cannot take logarithm of zero"))
     } else if v < 0.0 {
-        Err(ExprError::new("2201E", "cannot take logarithm of a negative number"))
+        Err(SqlError::new("2201E", "cannot take logarithm of a negative number"))
     } else {
         Ok(v)
     }
@@ -168,7 +169,7 @@ fn register_integers(r: &mut Registry) {
 
 fn integer(call: &Invocation<'_>, value: u128) -> EvalResult {
     let name = call.result_type().name();
-    let wide = value.to_i64().ok_or_else(|| ExprError::out_of_range(&name))?;
+    let wide = value.to_i64().ok_or_else(|| SqlError::out_of_range(&name))?;
     expr::cast::integer(wide, call.result_type())
 }
 
@@ -180,7 +181,7 @@ fn gcd(mut a: u64, mut b: u64) -> u64 {
 }
 
 fn bucket(v: f64, low: f64, high: f64, count: i32) -> EvalResult {
-    let invalid = |message: &str| Err(ExprError::new("2201G", message));
+    let invalid = |message: &str| Err(SqlError::new("2201G", message));
     if count <= 0 {
         return invalid("count must be greater than zero");
     }
@@ -197,7 +198,7 @@ fn bucket(v: f64, low: f64, high: f64, count: i32) -> EvalResult {
     let at = if share < 0.0 {
         0
     } else if share >= 1.0 {
-        count.checked_add(1).ok_or_else(|| ExprError::out_of_range("integer"))?
+        count.checked_add(1).ok_or_else(|| SqlError::out_of_range("integer"))?
     } else {
         (share * f64::from(count)) as i32 + 1
     };
@@ -246,8 +247,8 @@ fn register_trigonometry(r: &mut Registry) {
     });
 }
 
-fn input_out_of_range() -> ExprError {
-    ExprError::new("22003", "input is out of range")
+fn input_out_of_range() -> SqlError {
+    SqlError::new("22003", "input is out of range")
 }
 
 fn bounded(v: f64, f: fn(f64) -> f64) -> EvalResult {
@@ -269,7 +270,7 @@ fn register_random(r: &mut Registry) {
     r.strict("setseed(float8) void", |args, call| {
         let seed = float8(args, 0)?;
         if !(-1.0..=1.0).contains(&seed) {
-            return Err(ExprError::invalid_parameter(format!(
+            return Err(SqlError::invalid_parameter(format!(
                 "setseed parameter {seed} is out of allowed range [-1,1]"
             )));
         }

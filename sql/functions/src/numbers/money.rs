@@ -3,8 +3,9 @@
 use crate::args::{mismatch, money};
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation};
+use expr::{EvalResult, Invocation};
 use num_traits::ToPrimitive;
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.operator("money + money money", |args, _| add(args));
@@ -12,7 +13,7 @@ pub(crate) fn register(r: &mut Registry) {
         checked(money(args, 0)?.checked_sub(money(args, 1)?))
     });
     r.operator("money / money float8", |args, _| match money(args, 1)? {
-        0 => Err(ExprError::division_by_zero()),
+        0 => Err(SqlError::division_by_zero()),
         divisor => Ok(Datum::Float8(float(money(args, 0)?) / float(divisor))),
     });
     for number in ["int2", "int4", "int8", "float4", "float8"] {
@@ -34,7 +35,7 @@ pub(crate) fn add(args: &[Datum]) -> EvalResult {
 }
 
 fn checked(cents: Option<i64>) -> EvalResult {
-    cents.map(Datum::Money).ok_or_else(|| ExprError::out_of_range("money"))
+    cents.map(Datum::Money).ok_or_else(|| SqlError::out_of_range("money"))
 }
 
 fn float(cents: i64) -> f64 {
@@ -55,7 +56,7 @@ fn multiply(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 fn divide(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     let cents = money(args, 0)?;
     match (args[1].as_i64(), args[1].as_f64()) {
-        (Some(0), _) | (_, Some(0.0)) => Err(ExprError::division_by_zero()),
+        (Some(0), _) | (_, Some(0.0)) => Err(SqlError::division_by_zero()),
         (Some(divisor), _) => checked(cents.checked_div(divisor)),
         (_, Some(divisor)) => checked((float(cents) / divisor).round_ties_even().to_i64()),
         (None, None) => mismatch(args),

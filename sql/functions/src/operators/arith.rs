@@ -3,7 +3,8 @@
 use crate::args::{mismatch, numeric};
 use datum::{Datum, SqlType};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 /// Both arguments widened; `None` never happens for resolved calls.
 fn wide(args: &[Datum]) -> Result<(i64, i64)> {
@@ -16,7 +17,7 @@ fn wide(args: &[Datum]) -> Result<(i64, i64)> {
 fn narrow(value: Option<i64>, ty: &SqlType) -> EvalResult {
     match value {
         Some(value) => expr::cast::integer(value, ty),
-        None => Err(ExprError::out_of_range("bigint")),
+        None => Err(SqlError::out_of_range("bigint")),
     }
 }
 
@@ -26,7 +27,7 @@ macro_rules! checked {
         |args, _| match args {
             [Datum::$variant(a), Datum::$variant(b)] => match a.$method(*b) {
                 Some(value) => Ok(Datum::$variant(value)),
-                None => Err(ExprError::out_of_range($name)),
+                None => Err(SqlError::out_of_range($name)),
             },
             _ => mismatch(args),
         }
@@ -125,7 +126,7 @@ pub(super) fn register(r: &mut Registry) {
         r.operator(signature, |args, call| {
             let (a, b) = wide(args)?;
             if b == 0 {
-                return Err(ExprError::division_by_zero());
+                return Err(SqlError::division_by_zero());
             }
             narrow(a.checked_div(b), call.result_type())
         });
@@ -164,7 +165,7 @@ pub(super) fn register(r: &mut Registry) {
 fn remainder(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (a, b) = wide(args)?;
     if b == 0 {
-        return Err(ExprError::division_by_zero());
+        return Err(SqlError::division_by_zero());
     }
     // The least integer modulo -1 is 0, though dividing it overflows.
     narrow(Some(a.wrapping_rem(b)), call.result_type())
@@ -181,12 +182,12 @@ fn reals(args: &[Datum]) -> Result<(f64, f64)> {
     }
 }
 
-pub(crate) fn overflow() -> ExprError {
-    ExprError::new("22003", "value out of range: overflow")
+pub(crate) fn overflow() -> SqlError {
+    SqlError::new("22003", "value out of range: overflow")
 }
 
-pub(crate) fn underflow() -> ExprError {
-    ExprError::new("22003", "value out of range: underflow")
+pub(crate) fn underflow() -> SqlError {
+    SqlError::new("22003", "value out of range: underflow")
 }
 
 /// Infinity out of finite operands is an overflow.
@@ -203,7 +204,7 @@ fn register_floats(r: &mut Registry) {
     });
     floats!(r, "/", |a, b| {
         if b == 0.0 && !a.is_nan() {
-            return Err(ExprError::division_by_zero());
+            return Err(SqlError::division_by_zero());
         }
         let value = checked_float(a / b, a, b)?;
         if value == 0.0 && a != 0.0 && b.is_finite() { Err(underflow()) } else { Ok(value) }
@@ -243,17 +244,17 @@ fn reals1(args: &[Datum]) -> Result<f64> {
 
 pub(crate) fn square_root(v: f64) -> EvalResult {
     if v < 0.0 {
-        return Err(ExprError::new("2201F", "cannot take square root of a negative number"));
+        return Err(SqlError::new("2201F", "cannot take square root of a negative number"));
     }
     Ok(Datum::Float8(v.sqrt()))
 }
 
 pub(crate) fn power(a: f64, b: f64) -> Result<f64> {
     if a == 0.0 && b < 0.0 {
-        return Err(ExprError::new("2201F", "zero raised to a negative power is undefined"));
+        return Err(SqlError::new("2201F", "zero raised to a negative power is undefined"));
     }
     if a < 0.0 && b.is_finite() && b.floor() != b {
-        return Err(ExprError::new(
+        return Err(SqlError::new(
             "2201F",
             "a negative number raised to a non-integer power yields a complex result",
         ));

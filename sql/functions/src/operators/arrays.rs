@@ -4,7 +4,8 @@ use crate::args::array;
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use expr::limits::{check_bytes, check_items};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -37,8 +38,8 @@ fn contains(whole: &ArrayValue, part: &ArrayValue) -> bool {
     part.items.iter().all(|item| whole.contains(item))
 }
 
-fn incompatible() -> ExprError {
-    ExprError::new("2202E", "cannot concatenate incompatible arrays")
+fn incompatible() -> SqlError {
+    SqlError::new("2202E", "cannot concatenate incompatible arrays")
 }
 
 fn concat(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
@@ -63,7 +64,7 @@ fn concat(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 fn joined_dims(left: &ArrayValue, right: &ArrayValue) -> Result<Vec<ArrayDim>> {
     let lengths = |dims: &[ArrayDim]| dims.iter().map(|dim| dim.length).collect::<Vec<_>>();
     let (a, b) = (&left.dims, &right.dims);
-    let detail = |error: ExprError, text: &str| error.with_detail(text);
+    let detail = |error: SqlError, text: &str| error.with_detail(text);
     let mut dims;
     if a.len() == b.len() {
         if lengths(&a[1..]) != lengths(&b[1..]) {
@@ -124,7 +125,7 @@ fn extend(array: &Datum, item: &Datum, element: SqlType, front: bool) -> EvalRes
         _ => &empty,
     };
     if array.dims.len() > 1 {
-        return Err(ExprError::new("22000", "argument must be empty or one-dimensional array"));
+        return Err(SqlError::new("22000", "argument must be empty or one-dimensional array"));
     }
     check_items(&array.items)?;
     check_bytes(item.size_bytes())?;

@@ -160,7 +160,7 @@ fn record_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
         return mismatch(args);
     };
     if left.fields.len() != right.fields.len() {
-        return Err(expr::ExprError::datatype_mismatch(
+        return Err(sql_error::SqlError::datatype_mismatch(
             "cannot compare record types with different numbers of columns",
         ));
     }

@@ -8,8 +8,9 @@ use datum::blanks::TrimBlanks;
 use datum::{Datum, Jsonb, JsonbObject};
 use expr::limits::check_items;
 use expr::registry::Registry;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
+use expr::{EvalContext, EvalResult, Invocation, Result};
 use metering::Metered;
+use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -77,7 +78,7 @@ pub(super) fn register(r: &mut Registry) {
     r.operator("jsonb #- text[] jsonb", |args, _| {
         let path = path_of(args, 1)?;
         if !matches!(&**jsonb(args, 0)?, Jsonb::Array(_) | Jsonb::Object(_)) {
-            return Err(ExprError::invalid_parameter("cannot delete path in scalar"));
+            return Err(SqlError::invalid_parameter("cannot delete path in scalar"));
         }
         Ok(own(without_path(jsonb(args, 0)?, &path)))
     });
@@ -279,7 +280,7 @@ fn without(value: &Jsonb, keys: &[&str]) -> Result<Jsonb> {
                 .cloned()
                 .collect(),
         )),
-        _ => Err(ExprError::invalid_parameter("cannot delete from scalar")),
+        _ => Err(SqlError::invalid_parameter("cannot delete from scalar")),
     }
 }
 
@@ -293,9 +294,9 @@ fn without_index(value: &Jsonb, index: i32) -> Result<Jsonb> {
             Ok(Jsonb::Array(items))
         }
         Jsonb::Object(_) => {
-            Err(ExprError::invalid_parameter("cannot delete from object using integer index"))
+            Err(SqlError::invalid_parameter("cannot delete from object using integer index"))
         }
-        _ => Err(ExprError::invalid_parameter("cannot delete from scalar")),
+        _ => Err(SqlError::invalid_parameter("cannot delete from scalar")),
     }
 }
 

@@ -21,7 +21,7 @@ fn register_dates(r: &mut Registry) {
     r.operator("date - date int4", |args, _| {
         let (a, b) = (date(args, 0)?, date(args, 1)?);
         if datetime::is_date_infinite(a) || datetime::is_date_infinite(b) {
-            return Err(expr::ExprError::new("22008", "cannot subtract infinite dates"));
+            return Err(sql_error::SqlError::new("22008", "cannot subtract infinite dates"));
         }
         Ok(Datum::Int4((i64::from(a) - i64::from(b)) as i32))
     });

@@ -5,12 +5,13 @@
 
 use super::look_around::{Holding, marker_at};
 use super::too_complex;
-use expr::{ExprError, Result, SessionFacts};
+use expr::{Result, SessionFacts};
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{self, State, WhichCaptures};
 use regex_automata::util::primitives::StateID;
 use regex_automata::{Anchored, Input, MatchKind};
 use regex_syntax::hir::Hir;
+use sql_error::SqlError;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 
@@ -118,7 +119,7 @@ impl Automaton {
         facts: &dyn SessionFacts,
         mut found: impl FnMut(usize) -> bool,
     ) -> Result<()> {
-        let gave_up = || ExprError::internal("the automaton of a regular expression gave up");
+        let gave_up = || SqlError::internal("the automaton of a regular expression gave up");
         let cache = &mut *self.cache.borrow_mut();
         let start = match self.direction {
             Direction::Forward => self.dfa.start_state_forward(cache, input),

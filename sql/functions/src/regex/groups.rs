@@ -7,8 +7,9 @@
 use super::automaton::{Automaton, Direction, Positions, Subject};
 use super::tree::{Kind, Node, concatenated};
 use super::{Groups, Piece, Regex};
-use expr::{ExprError, Result};
+use expr::Result;
 use regex_automata::Anchored;
+use sql_error::SqlError;
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -166,6 +167,6 @@ impl Divider<'_> {
     }
 }
 
-fn no_cut() -> ExprError {
-    ExprError::internal("a match of a regular expression cannot be divided among its parts")
+fn no_cut() -> SqlError {
+    SqlError::internal("a match of a regular expression cannot be divided among its parts")
 }

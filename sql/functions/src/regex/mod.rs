@@ -23,10 +23,11 @@ mod syntax;
 mod tree;
 
 use automaton::{Automaton, Direction, Positions, Subject};
-use expr::{Ctype, ExprError, Invocation, Result};
+use expr::{Ctype, Invocation, Result};
 use look_around::LookAround;
 use regex_automata::Anchored;
 use regex_syntax::hir::Hir;
+use sql_error::SqlError;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Range;
@@ -65,7 +66,7 @@ impl Flags {
         let mut flags = Self::default();
         for letter in letters.chars() {
             flags.add(letter).map_err(|letter| {
-                ExprError::invalid_parameter(format!(
+                SqlError::invalid_parameter(format!(
                     "invalid regular expression option: \"{letter}\""
                 ))
             })?;
@@ -266,10 +267,10 @@ impl Regex {
     }
 }
 
-fn invalid(reason: &str) -> ExprError {
-    ExprError::new("2201B", format!("invalid regular expression: {reason}"))
+fn invalid(reason: &str) -> SqlError {
+    SqlError::new("2201B", format!("invalid regular expression: {reason}"))
 }
 
-fn too_complex() -> ExprError {
+fn too_complex() -> SqlError {
     invalid("regular expression is too complex")
 }

@@ -4,8 +4,9 @@
 use super::look_around::{self, LookAround};
 use super::tree::{Node, Preference};
 use super::{Flags, classes, invalid, too_complex};
-use expr::{Ctype, ExprError, Result};
+use expr::{Ctype, Result};
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, Look};
+use sql_error::SqlError;
 use std::collections::HashMap;
 
 /// Parentheses within parentheses.
@@ -43,7 +44,7 @@ pub(super) fn parse(pattern: &str, flags: Flags, ctype: Ctype) -> Result<Parsed>
         });
     }
     if parser.flags.posix_syntax.is_some_and(|flag| !reads_alike(parser.rest, flag)) {
-        return Err(ExprError::unsupported("basic or extended syntax in regular expressions"));
+        return Err(SqlError::not_supported("basic or extended syntax in regular expressions"));
     }
     let root = parser.alternatives()?;
     match parser.rest {
@@ -349,7 +350,7 @@ impl<'a> Parser<'a> {
                 ("[:", _) => self.named_class(name).map(Element::Class),
                 (_, Ok(c)) => Ok(Element::Char(c)),
                 _ => {
-                    Err(ExprError::unsupported("a named collating element in regular expressions"))
+                    Err(SqlError::not_supported("a named collating element in regular expressions"))
                 }
             };
         }

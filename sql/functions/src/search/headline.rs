@@ -11,7 +11,8 @@ use datum::{Datum, SqlType, TsQuery};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     for ty in ["text", "json", "jsonb"] {
@@ -102,7 +103,7 @@ impl Options {
         let mut rest = list.trim_start_matches(is_separator);
         while !rest.is_empty() {
             let (name, value) = next_option(&mut rest).ok_or_else(|| {
-                ExprError::new("42601", format!("invalid parameter list format: \"{list}\""))
+                SqlError::new("42601", format!("invalid parameter list format: \"{list}\""))
             })?;
             own.set(name, value, ctx)?;
         }
@@ -116,7 +117,7 @@ impl Options {
             Limits { fragments_max: ..0, .. } => "MaxFragments should be >= 0",
             _ => return Ok(own),
         };
-        Err(ExprError::invalid_parameter(problem))
+        Err(SqlError::invalid_parameter(problem))
     }
 
     fn set(&mut self, name: &str, value: String, ctx: &EvalContext<'_>) -> Result<()> {
@@ -134,7 +135,7 @@ impl Options {
                     matches!(&*value.to_ascii_lowercase(), "1" | "on" | "true" | "t" | "y" | "yes");
             }
             _ => {
-                return Err(ExprError::invalid_parameter(format!(
+                return Err(SqlError::invalid_parameter(format!(
                     "unrecognized headline parameter: \"{name}\""
                 )));
             }

@@ -9,7 +9,8 @@ use datum::search::Dictionary;
 use datum::{Datum, SqlType};
 use expr::cast::output_text;
 use expr::registry::{Registry, reads_setting};
-use expr::{ExprError, Invocation, Result};
+use expr::{Invocation, Result};
+use sql_error::SqlError;
 
 /// Of the parser `default`.
 const PARSER_OID: u32 = 3722;
@@ -80,5 +81,5 @@ fn check_parser(parser: &Datum, call: &Invocation<'_>) -> Result<()> {
         return Ok(());
     }
     let name = output_text(parser, call.arg_type(0), call.ctx)?;
-    Err(ExprError::new("42704", format!("text search parser \"{name}\" does not exist")))
+    Err(SqlError::new("42704", format!("text search parser \"{name}\" does not exist")))
 }

@@ -8,7 +8,8 @@ use datum::{Datum, Jsonb};
 use expr::cast::{output_text, parse_input};
 use expr::limits::push_json_string;
 use expr::registry::Registry;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
+use expr::{EvalContext, EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::collections::HashSet;
 
 pub(super) fn register(r: &mut Registry) {
@@ -53,7 +54,7 @@ fn to_tsvector(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 fn filter(flags: &Jsonb) -> Result<HashSet<Piece>> {
     let flags = match flags {
         Jsonb::Object(_) => {
-            return Err(ExprError::invalid_parameter(
+            return Err(SqlError::invalid_parameter(
                 "wrong flag type, only arrays and scalars are allowed",
             ));
         }
@@ -62,7 +63,7 @@ fn filter(flags: &Jsonb) -> Result<HashSet<Piece>> {
     };
     let invalid = |message: &str| {
         let hint = r#"Possible values are: "string", "numeric", "boolean", "key", and "all"."#;
-        Err(ExprError::invalid_parameter(message).with_hint(hint))
+        Err(SqlError::invalid_parameter(message).with_hint(hint))
     };
     let mut wanted = HashSet::new();
     for flag in flags {

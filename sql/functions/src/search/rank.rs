@@ -9,7 +9,8 @@ use datum::search::{Lexeme, Node, Operator, Position, Term};
 use datum::{ArrayValue, Datum, TsQuery, TsVector};
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -223,18 +224,18 @@ impl<'a> Ranking<'a> {
 fn weights(given: &ArrayValue) -> Result<[f32; 4]> {
     let mut weights = DEFAULT_WEIGHTS;
     if given.dims.len() != 1 {
-        return Err(ExprError::new("2202E", "array of weight must be one-dimensional"));
+        return Err(SqlError::new("2202E", "array of weight must be one-dimensional"));
     }
     if given.len() < weights.len() {
-        return Err(ExprError::new("2202E", "array of weight is too short"));
+        return Err(SqlError::new("2202E", "array of weight is too short"));
     }
     for (weight, item) in weights.iter_mut().zip(&given.items) {
         match *item {
             Datum::Null => {
-                return Err(ExprError::new("22004", "array of weight must not contain nulls"));
+                return Err(SqlError::new("22004", "array of weight must not contain nulls"));
             }
             Datum::Float4(own) if own > 1.0 => {
-                return Err(ExprError::invalid_parameter("weight out of range"));
+                return Err(SqlError::invalid_parameter("weight out of range"));
             }
             Datum::Float4(own) if own >= 0.0 => *weight = own,
             _ => {}

@@ -5,7 +5,8 @@ use datum::TsQuery;
 use datum::search::{Node, Operator, Term};
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{EvalContext, ExprError, Result};
+use expr::{EvalContext, Result};
+use sql_error::SqlError;
 use std::cmp::Ordering;
 
 pub(super) fn register(r: &mut Registry) {
@@ -18,7 +19,7 @@ pub(super) fn register(r: &mut Registry) {
         Ok(rule.apply(&Flat::of(query))?.into())
     });
     r.strict("ts_rewrite(tsquery, text) tsquery", |_, _| {
-        Err(ExprError::unsupported("ts_rewrite with rules from a query"))
+        Err(SqlError::not_supported("ts_rewrite with rules from a query"))
     });
 }
 

@@ -8,7 +8,8 @@ use datum::{Datum, SqlType};
 use expr::limits::push_json_string;
 use expr::sql_json::ItemType;
 use expr::work::STEP;
-use expr::{EvalContext, EvalResult, ExprError, Invocation, Result};
+use expr::{EvalContext, EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::collections::HashSet;
 
 /// Arguments: ABSENT ON NULL, WITH UNIQUE KEYS, then keys and values in turn.
@@ -18,17 +19,17 @@ pub(super) fn object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     for at in (2..args.len() - 1).step_by(2) {
         if args[at].is_null() {
             return Err(match call.result_type() {
-                SqlType::Jsonb => ExprError::invalid_parameter(format!(
+                SqlType::Jsonb => SqlError::invalid_parameter(format!(
                     "argument {}: key must not be null",
                     at - 1
                 )),
-                _ => ExprError::new("22004", "null value not allowed for object key"),
+                _ => SqlError::new("22004", "null value not allowed for object key"),
             });
         }
         let key = key_text(&args[at], call.arg_type(at), call.ctx)?;
         if has_unique_keys && !keys.insert(key.clone()) {
             let message = format!("duplicate JSON object key value: \"{key}\"");
-            return Err(ExprError::new("22030", message));
+            return Err(SqlError::new("22030", message));
         }
         if skips_nulls && args[at + 1].is_null() {
             continue;
@@ -81,7 +82,7 @@ pub(super) fn is_json(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         Datum::Text(json) | Datum::Json(json) => json,
         _ => return mismatch(args),
     };
-    Ok(Datum::Bool(match datum::json::validate(json).map_err(ExprError::from) {
+    Ok(Datum::Bool(match datum::json::validate(json).map_err(SqlError::from) {
         Ok(()) => {
             fits(json_text::type_of(json.trim()))
                 && !(has_unique_keys && has_duplicate_key(json, call.ctx)?)
@@ -93,7 +94,7 @@ pub(super) fn is_json(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 pub(super) fn with_unique_keys(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     if has_duplicate_key(text(args, 0)?, call.ctx)? {
-        return Err(ExprError::new("22030", "duplicate JSON object key value"));
+        return Err(SqlError::new("22030", "duplicate JSON object key value"));
     }
     Ok(args[0].clone())
 }

@@ -14,7 +14,8 @@ use expr::sql_json::path_call::{
     Behavior, COLUMN, DEFAULT_ON_EMPTY, DEFAULT_ON_ERROR, DOCUMENT, EMPTY, FAILED, FOUND, OPTIONS,
     PATH, PathFunction, PathOptions, VARIABLES, Wrapper,
 };
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 /// The values of PASSING. Of equal names the first one counts.
 pub(super) struct Variables<'a> {
@@ -64,7 +65,7 @@ enum Outcome {
     Found(Datum),
     Empty,
     /// An error that ON ERROR handles.
-    Failed(ExprError),
+    Failed(SqlError),
 }
 
 pub(super) fn value(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
@@ -73,7 +74,7 @@ pub(super) fn value(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         Outcome::Found(value) => Ok(value),
         Outcome::Empty => {
             let message = format!("no SQL/JSON item found for specified path{}", own.column("of"));
-            let error = ExprError::new("22035", message);
+            let error = SqlError::new("22035", message);
             own.fall_back(own.options.on_empty, DEFAULT_ON_EMPTY, error)
         }
         Outcome::Failed(error) => own.fall_back(own.options.on_error, DEFAULT_ON_ERROR, error),
@@ -138,12 +139,12 @@ impl<'a> Evaluation<'a> {
         name.map_or_else(String::new, |name| format!(" {preposition} column \"{name}\""))
     }
 
-    fn must_return(&self, sqlstate: &str, function: &str, what: &str) -> ExprError {
+    fn must_return(&self, sqlstate: &str, function: &str, what: &str) -> SqlError {
         let place = match self.args[COLUMN] {
             Datum::Null => format!(" in {function}"),
             _ => self.column("for"),
         };
-        ExprError::new(sqlstate, format!("JSON path expression{place} must return {what}"))
+        SqlError::new(sqlstate, format!("JSON path expression{place} must return {what}"))
     }
 
     fn input(&self, text: &str) -> EvalResult {
@@ -204,17 +205,17 @@ impl<'a> Evaluation<'a> {
             _ if *ty == SqlType::Jsonb => Ok(own(json.clone())),
             _ if self.options.omits_quotes || !is_container => self.input(&json_text(json)),
             Jsonb::String(_) | Jsonb::Null if ty.is_array() => {
-                Err(ExprError::new("22P02", "expected JSON array"))
+                Err(SqlError::new("22P02", "expected JSON array"))
             }
             Jsonb::String(_) | Jsonb::Null => {
-                Err(ExprError::invalid_parameter("cannot call populate_composite on a scalar"))
+                Err(SqlError::invalid_parameter("cannot call populate_composite on a scalar"))
             }
             _ => jsonb_as(json, self.ty, &self.call),
         }
     }
 
     /// `default` is the position of the clause's DEFAULT among the arguments.
-    fn fall_back(&self, behavior: Behavior, default: usize, error: ExprError) -> EvalResult {
+    fn fall_back(&self, behavior: Behavior, default: usize, error: SqlError) -> EvalResult {
         let (words, converted) = match behavior {
             Behavior::Error => return Err(error),
             Behavior::Null | Behavior::Unknown => return Ok(Datum::Null),
@@ -229,7 +230,7 @@ impl<'a> Evaluation<'a> {
                 return cause;
             }
             let clause = if default == DEFAULT_ON_EMPTY { "ON EMPTY" } else { "ON ERROR" };
-            ExprError::datatype_mismatch(format!(
+            SqlError::datatype_mismatch(format!(
                 "could not coerce {clause} expression ({words}) to the RETURNING type"
             ))
             .with_detail(cause.message.clone())

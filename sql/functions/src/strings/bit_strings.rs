@@ -4,7 +4,8 @@ use crate::args::{bits, int4};
 use datum::{BitString, Datum};
 use expr::cast::integer;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.operator("bit & bit bit", |args, _| and(args));
@@ -55,7 +56,7 @@ fn bitwise(args: &[Datum], name: &str, operation: fn(u8, u8) -> u8) -> EvalResul
     let (a, b) = (bits(args, 0)?, bits(args, 1)?);
     if a.len() != b.len() {
         let message = format!("cannot {name} bit strings of different sizes");
-        return Err(ExprError::new("22026", message));
+        return Err(SqlError::new("22026", message));
     }
     Ok(a.combine(b, operation).into())
 }
@@ -79,13 +80,13 @@ fn bit_index(args: &[Datum]) -> Result<usize> {
     let (length, at) = (bits(args, 0)?.len(), int4(args, 1)?);
     usize::try_from(at).ok().filter(|at| *at < length).ok_or_else(|| {
         let last = length.cast_signed() - 1;
-        ExprError::new("2202E", format!("bit index {at} out of valid range (0..{last})"))
+        SqlError::new("2202E", format!("bit index {at} out of valid range (0..{last})"))
     })
 }
 
 fn set_bit(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     let (changed, new @ (0 | 1)) = (bit_index(args)?, int4(args, 2)?) else {
-        return Err(ExprError::invalid_parameter("new bit must be 0 or 1"));
+        return Err(SqlError::invalid_parameter("new bit must be 0 or 1"));
     };
     let bit = |(at, old)| if at == changed { new == 1 } else { old };
     Ok(bits(args, 0)?.bits().enumerate().map(bit).collect::<BitString>().into())
@@ -96,8 +97,8 @@ fn index_of(position: i64) -> usize {
     usize::try_from(position - 1).unwrap_or(0)
 }
 
-fn negative_length() -> ExprError {
-    ExprError::new("22011", "negative substring length not allowed")
+fn negative_length() -> SqlError {
+    SqlError::new("22011", "negative substring length not allowed")
 }
 
 fn substring(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
@@ -117,7 +118,7 @@ fn overlay(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     }
     let length = if args.len() > 3 { Some(int4(args, 3)?) } else { part.len().try_into().ok() };
     let end = length.and_then(|length| start.checked_add(length));
-    let end = end.ok_or_else(|| ExprError::out_of_range("integer"))?;
+    let end = end.ok_or_else(|| SqlError::out_of_range("integer"))?;
     let before = whole.slice(0..index_of(start.into()));
     let after = whole.slice(index_of(end.into())..whole.len());
     checked(before.chain(part.bits()).chain(after).collect())

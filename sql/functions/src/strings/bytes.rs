@@ -4,9 +4,10 @@ use crate::args::{bytes, int4, int8, mismatch, text};
 use datum::Datum;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Result, Volatility};
+use expr::{EvalResult, Result, Volatility};
 use md5::Md5;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     for signature in ["length(bytea) int4", "octet_length(bytea) int4"] {
@@ -61,7 +62,7 @@ pub(crate) fn register(r: &mut Registry) {
         match int4(args, 2)? {
             0 => *byte &= !(1 << (at % 8)),
             1 => *byte |= 1 << (at % 8),
-            _ => return Err(ExprError::invalid_parameter("new bit must be 0 or 1")),
+            _ => return Err(SqlError::invalid_parameter("new bit must be 0 or 1")),
         }
         Ok(Datum::bytea(value))
     });
@@ -78,8 +79,8 @@ pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-fn index_error(at: i64, length: usize) -> ExprError {
-    ExprError::new("2202E", format!("index {at} out of valid range, 0..{}", length as i64 - 1))
+fn index_error(at: i64, length: usize) -> SqlError {
+    SqlError::new("2202E", format!("index {at} out of valid range, 0..{}", length as i64 - 1))
 }
 
 fn substring(args: &[Datum], _: &expr::Invocation<'_>) -> EvalResult {
@@ -90,7 +91,7 @@ fn substring(args: &[Datum], _: &expr::Invocation<'_>) -> EvalResult {
         Some(_) => {
             let length = i64::from(int4(args, 2)?);
             if length < 0 {
-                return Err(ExprError::new("22011", "negative substring length not allowed"));
+                return Err(SqlError::new("22011", "negative substring length not allowed"));
             }
             start - 1 + length
         }
@@ -137,8 +138,8 @@ fn register_encodings(r: &mut Registry) {
     });
 }
 
-fn unknown_encoding(name: &str) -> ExprError {
-    ExprError::invalid_parameter(format!("unrecognized encoding: \"{name}\""))
+fn unknown_encoding(name: &str) -> SqlError {
+    SqlError::invalid_parameter(format!("unrecognized encoding: \"{name}\""))
 }
 
 fn hex(value: &[u8]) -> String {
@@ -196,7 +197,7 @@ fn from_base64(s: &str) -> Result<Vec<u8>> {
             continue;
         }
         let Some(value) = ALPHABET.iter().position(|own| *own == c).filter(|_| padding == 0) else {
-            return Err(ExprError::invalid_parameter(format!(
+            return Err(SqlError::invalid_parameter(format!(
                 "invalid symbol \"{}\" found while decoding base64 sequence",
                 c as char
             )));
@@ -213,7 +214,7 @@ fn from_base64(s: &str) -> Result<Vec<u8>> {
         (2, 2) => out.push((bits >> 4) as u8),
         (3, 1) => out.extend_from_slice(&[(bits >> 10) as u8, (bits >> 2) as u8]),
         _ => {
-            return Err(ExprError::invalid_parameter("invalid base64 end sequence").with_hint(
+            return Err(SqlError::invalid_parameter("invalid base64 end sequence").with_hint(
                 "Input data is missing padding, is truncated, or is otherwise corrupted.",
             ));
         }

@@ -5,7 +5,8 @@ use datum::binary::text_of;
 use datum::{Datum, Encoding};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{ExprError, Result, Volatility};
+use expr::{Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
@@ -33,7 +34,7 @@ pub(crate) fn register(r: &mut Registry) {
             1 => value.len(),
             _ => decoded(value, encoding)?.chars().count(),
         };
-        Ok(Datum::Int4(i32::try_from(length).map_err(|_| ExprError::out_of_range("integer"))?))
+        Ok(Datum::Int4(i32::try_from(length).map_err(|_| SqlError::out_of_range("integer"))?))
     });
     r.strict("pg_encoding_max_length(int4) int4", |args, _| {
         let encoding = Encoding::numbered(int4(args, 0)?);
@@ -56,7 +57,7 @@ pub(crate) fn register(r: &mut Registry) {
 
 fn named(name: &str, which: &str) -> Result<Encoding> {
     let invalid = || format!("invalid {which}encoding name \"{name}\"");
-    Ok(Encoding::named(name).ok_or_else(|| ExprError::invalid_parameter(invalid()))?.supported()?)
+    Ok(Encoding::named(name).ok_or_else(|| SqlError::invalid_parameter(invalid()))?.supported()?)
 }
 
 fn decoded(value: &[u8], encoding: Encoding) -> Result<String> {

@@ -6,7 +6,8 @@ use datum::Datum;
 use datum::keywords::quote_identifier;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -15,8 +16,8 @@ pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
-fn invalid(message: impl Into<String>) -> ExprError {
-    ExprError::invalid_parameter(message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::invalid_parameter(message)
 }
 
 /// `%[position$][flags][width]type`.
@@ -117,7 +118,7 @@ fn width_argument(value: &Datum, index: usize, call: &Invocation<'_>) -> Result<
     Ok(width.as_i64().unwrap_or(0))
 }
 
-fn too_few() -> ExprError {
+fn too_few() -> SqlError {
     invalid("too few arguments for format()")
 }
 
@@ -127,7 +128,7 @@ fn piece(kind: char, value: &Datum, index: usize, call: &Invocation<'_>) -> Resu
             's' => Ok(String::new()),
             'L' => Ok("NULL".to_owned()),
             _ => {
-                Err(ExprError::new("22004", "null values cannot be formatted as an SQL identifier"))
+                Err(SqlError::new("22004", "null values cannot be formatted as an SQL identifier"))
             }
         };
     }

@@ -6,7 +6,8 @@ use crate::rows::one_column;
 use datum::{Datum, SqlType};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 use std::ops::Range;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -89,7 +90,7 @@ fn flags_without_global(args: &[Datum], index: usize, call: &Invocation<'_>) -> 
     let flags = Flags::parse(text_or(args, index, "")?)?;
     if flags.global {
         let function = call.bound.def.name;
-        let error = ExprError::invalid_parameter(format!(
+        let error = SqlError::invalid_parameter(format!(
             "{function}() does not support the \"global\" option"
         ));
         return Err(match function {
@@ -210,8 +211,8 @@ pub(crate) fn check_parts(count: usize, s: &str) -> Result<()> {
     check_bytes(s.len().saturating_add(count.saturating_mul(Datum::text("").size_bytes())))
 }
 
-fn invalid_value(name: &str, value: impl std::fmt::Display) -> ExprError {
-    ExprError::invalid_parameter(format!("invalid value for parameter \"{name}\": {value}"))
+fn invalid_value(name: &str, value: impl std::fmt::Display) -> SqlError {
+    SqlError::invalid_parameter(format!("invalid value for parameter \"{name}\": {value}"))
 }
 
 /// The optional integer argument at `index`.

@@ -7,8 +7,9 @@ use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use expr::limits::{VALUE_BYTES_MAX, check_bytes, too_large};
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
 use metering::Metered;
+use sql_error::SqlError;
 use std::collections::HashMap;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -118,7 +119,7 @@ fn window(start: i32, length: Option<i32>) -> Result<(usize, Option<usize>)> {
     match length {
         None => Ok((first as usize, None)),
         Some(length) if length < 0 => {
-            Err(ExprError::new("22011", "negative substring length not allowed"))
+            Err(SqlError::new("22011", "negative substring length not allowed"))
         }
         Some(length) => {
             let end = i64::from(start) + i64::from(length) - 1;
@@ -138,7 +139,7 @@ fn substring(s: &str, start: i32, length: Option<i32>) -> EvalResult {
 
 fn overlay(s: &str, with: &str, start: i32, length: i32) -> EvalResult {
     if start <= 0 {
-        return Err(ExprError::new("22011", "negative substring length not allowed"));
+        return Err(SqlError::new("22011", "negative substring length not allowed"));
     }
     let before = offset(s, start as usize - 1);
     let after = offset(s, (i64::from(start) - 1 + i64::from(length)).max(0) as usize);
@@ -148,7 +149,7 @@ fn overlay(s: &str, with: &str, start: i32, length: i32) -> EvalResult {
 
 fn split_part(s: &str, delimiter: &str, n: i32) -> EvalResult {
     if n == 0 {
-        return Err(ExprError::invalid_parameter("field position must not be zero"));
+        return Err(SqlError::invalid_parameter("field position must not be zero"));
     }
     if delimiter.is_empty() {
         return Ok(Datum::text(if n == 1 || n == -1 { s } else { "" }));
@@ -284,10 +285,10 @@ fn register_codes(r: &mut Registry) {
     r.strict("chr(int4) text", |args, _| {
         let code = int4(args, 0)?;
         if code == 0 {
-            return Err(ExprError::new("54000", "null character not permitted"));
+            return Err(SqlError::new("54000", "null character not permitted"));
         }
         let c = u32::try_from(code).ok().and_then(char::from_u32).ok_or_else(|| {
-            ExprError::new("54000", format!("requested character too large for encoding: {code}"))
+            SqlError::new("54000", format!("requested character too large for encoding: {code}"))
         })?;
         Ok(c.to_string().into())
     });
@@ -319,7 +320,7 @@ fn register_codes(r: &mut Registry) {
 }
 
 fn unistr(s: &str) -> EvalResult {
-    let invalid = || ExprError::new("42601", "invalid Unicode escape");
+    let invalid = || SqlError::new("42601", "invalid Unicode escape");
     let mut out = String::with_capacity(s.len());
     let mut rest = s;
     while let Some(at) = rest.find('\\') {
@@ -361,7 +362,7 @@ pub(crate) fn quote_literal(s: &str) -> Result<String> {
 /// `"A".b` as its parts.
 fn parse_ident(name: &str) -> EvalResult {
     let invalid =
-        || ExprError::invalid_parameter(format!("string is not a valid identifier: \"{name}\""));
+        || SqlError::invalid_parameter(format!("string is not a valid identifier: \"{name}\""));
     let mut parts: Vec<String> = Vec::new();
     let mut rest = name.trim_blanks();
     loop {

@@ -5,7 +5,8 @@ use datum::Datum;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::work::STEP;
-use expr::{Ctype, ExprError, Invocation, Result};
+use expr::{Ctype, Invocation, Result};
+use sql_error::SqlError;
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_properties::{GeneralCategory, UNICODE_VERSION, UnicodeGeneralCategory as _};
 
@@ -62,7 +63,7 @@ fn normalized(args: &[Datum], call: &Invocation<'_>) -> Result<String> {
         "NFKD" => &mut chars.nfkd(),
         _ => {
             let message = format!("invalid normalization form: {form}");
-            return Err(ExprError::invalid_parameter(message));
+            return Err(SqlError::invalid_parameter(message));
         }
     };
     if value.is_ascii() {

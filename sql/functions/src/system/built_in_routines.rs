@@ -5,7 +5,8 @@
 
 use datum::Datum;
 use expr::registry::Registry;
-use expr::{ExprError, Invocation, Result, Volatility};
+use expr::{Invocation, Result, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable).reads_session = true;
@@ -38,5 +39,5 @@ pub(crate) fn register(r: &mut Registry) {
 
 /// Reached only where a function is called without the planner, as the step of an aggregate is.
 fn unbound<T>(_: &[Datum], call: &Invocation<'_>) -> Result<T> {
-    Err(ExprError::unsupported(format!("calling function {} here", call.bound.def.name)))
+    Err(SqlError::not_supported(format!("calling function {} here", call.bound.def.name)))
 }

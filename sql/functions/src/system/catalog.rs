@@ -5,7 +5,8 @@ use datum::blanks::TrimBlanks;
 use datum::{ColumnType, Datum, Numeric, SqlType};
 use expr::registry::Registry;
 use expr::session_facts::{DefinitionOf, ObjectKind, ObjectName, RelationSize};
-use expr::{EvalResult, ExprError, Invocation, Volatility, cast};
+use expr::{EvalResult, Invocation, Volatility, cast};
+use sql_error::SqlError;
 use std::collections::VecDeque;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -139,7 +140,7 @@ fn routine(part: DefinitionOf, args: &[Datum], call: &Invocation<'_>) -> EvalRes
     };
     Ok(match part {
         DefinitionOf::Routine => {
-            return Err(ExprError::unsupported("pg_get_functiondef() of a built-in function"));
+            return Err(SqlError::not_supported("pg_get_functiondef() of a built-in function"));
         }
         DefinitionOf::Arguments { .. } => {
             Vec::from_iter(def.args.iter().map(ToString::to_string)).join(", ").into()
@@ -200,7 +201,7 @@ pub(super) fn relation(name: &str, call: &Invocation<'_>) -> expr::Result<u32> {
         .facts
         .object_names()
         .relation_oid(name)
-        .ok_or_else(|| ExprError::new("42P01", format!("relation \"{name}\" does not exist")))
+        .ok_or_else(|| SqlError::new("42P01", format!("relation \"{name}\" does not exist")))
 }
 
 fn register_descriptions(r: &mut Registry) {
@@ -320,7 +321,7 @@ fn register_sizes(r: &mut Registry) {
     r.strict("pg_relation_size(regclass, text) int8", |args, call| match text(args, 1)? {
         "main" => size(args, RelationSize::Main, call),
         "fsm" | "vm" | "init" => Ok(Datum::Int8(0)),
-        _ => Err(ExprError::invalid_parameter("invalid fork name")
+        _ => Err(SqlError::invalid_parameter("invalid fork name")
             .with_hint("Valid fork names are \"main\", \"fsm\", \"vm\", and \"init\".")),
     });
     r.strict("pg_table_size(regclass) int8", |args, call| size(args, RelationSize::Table, call));
@@ -392,7 +393,7 @@ fn size_pretty(bytes: i64) -> String {
 }
 
 fn size_bytes(input: &str) -> EvalResult {
-    let invalid = || ExprError::invalid_parameter(format!("invalid size: \"{input}\""));
+    let invalid = || SqlError::invalid_parameter(format!("invalid size: \"{input}\""));
     let trimmed = input.trim_blanks();
     let end = trimmed
         .find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+')))
@@ -491,7 +492,7 @@ fn register_odds(r: &mut Registry) {
             .into())
     });
     let absent = |_: &[Datum], call: &Invocation<'_>| {
-        Err(ExprError::unsupported(format!("function {}", call.bound.def.name)))
+        Err(SqlError::not_supported(format!("function {}", call.bound.def.name)))
     };
     r.strict("pg_stat_get_numscans(oid) int8", absent);
     r.strict("pg_stat_get_live_tuples(oid) int8", |args, call| {

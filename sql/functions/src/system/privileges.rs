@@ -6,7 +6,8 @@ use datum::keywords::quote_identifier;
 use datum::{Datum, SqlType};
 use expr::registry::Registry;
 use expr::session_facts::{ObjectKind, ObjectName};
-use expr::{EvalResult, ExprError, Invocation, Volatility};
+use expr::{EvalResult, Invocation, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -114,7 +115,7 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         b't' => ("", "C"),
         other => {
             let message = format!("unrecognized objtype abbreviation: {}", char::from(*other));
-            return Err(ExprError::internal(message));
+            return Err(SqlError::internal(message));
         }
     };
     let owner =
@@ -151,13 +152,13 @@ fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> expr::Result<Vec<Vec<Da
             .object_names()
             .role_oid(&if name.starts_with('"') { name.into() } else { quote_identifier(name) })
             .map(Datum::Oid)
-            .ok_or_else(|| ExprError::new("42704", format!("role \"{name}\" does not exist"))),
+            .ok_or_else(|| SqlError::new("42704", format!("role \"{name}\" does not exist"))),
     };
     let mut rows = Vec::new();
     for item in array(args, 0)?.items.iter().filter_map(Datum::as_str) {
         let parts = item.split_once('=').and_then(|(to, rest)| Some((to, rest.split_once('/')?)));
         let (grantee, (letters, grantor)) = parts.ok_or_else(|| {
-            ExprError::new("22P02", format!("invalid input syntax for type aclitem: \"{item}\""))
+            SqlError::new("22P02", format!("invalid input syntax for type aclitem: \"{item}\""))
         })?;
         for (letter, word) in PRIVILEGES {
             if let Some((_, after)) = letters.split_once(letter) {

@@ -4,7 +4,8 @@ use crate::args::{boolean, int4, int8, text};
 use datum::{Datum, Inet, SqlType};
 use expr::registry::Registry;
 use expr::session_facts::AdvisoryKey;
-use expr::{EvalResult, ExprError, Invocation, Volatility};
+use expr::{EvalResult, Invocation, Volatility};
+use sql_error::SqlError;
 use std::net::IpAddr;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -60,7 +61,7 @@ fn register_settings(r: &mut Registry) {
             match call.ctx.facts.setting(name)? {
                 Some(value) => Ok(value.into()),
                 None if args.get(1) == Some(&Datum::Bool(true)) => Ok(Datum::Null),
-                None => Err(ExprError::new(
+                None => Err(SqlError::new(
                     "42704",
                     format!("unrecognized configuration parameter \"{name}\""),
                 )),
@@ -69,7 +70,7 @@ fn register_settings(r: &mut Registry) {
     }
     r.lenient("set_config(text, text, bool) text", |args, call| {
         if args[0].is_null() {
-            return Err(ExprError::new("22004", "SET requires parameter name"));
+            return Err(SqlError::new("22004", "SET requires parameter name"));
         }
         let local = args[2].as_bool() == Some(true);
         Ok(call.ctx.facts.set_setting(text(args, 0)?, args[1].as_str(), local)?.into())
@@ -86,7 +87,7 @@ fn register_server(r: &mut Registry) {
         Ok(Datum::Bool(call.ctx.facts.connection_info().is_in_recovery()))
     });
     r.strict("pg_is_wal_replay_paused() bool", |_, _| {
-        Err(ExprError::new("55000", "recovery is not in progress")
+        Err(SqlError::new("55000", "recovery is not in progress")
             .with_hint("Recovery control functions can only be executed during recovery."))
     });
     r.strict("pg_postmaster_start_time() timestamptz", |_, call| {
@@ -167,7 +168,7 @@ fn register_actions(r: &mut Registry) {
         r.strict(signature, |args, call| {
             let (facts, pid) = (call.ctx.facts, int4(args, 0)?);
             let timeout = u64::try_from(args.get(1).and_then(Datum::as_i64).unwrap_or(0))
-                .map_err(|_| ExprError::new("22003", "\"timeout\" must not be negative"))?;
+                .map_err(|_| SqlError::new("22003", "\"timeout\" must not be negative"))?;
             let timeout = std::time::Duration::from_millis(timeout);
             let is_signalled = facts.administration().cancel_backend(pid, true)?;
             Ok(Datum::Bool(

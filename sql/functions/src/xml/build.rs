@@ -11,7 +11,8 @@ use datum::{Datum, SqlType, xml};
 use expr::cast::output_text;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{Accumulator, EvalContext, EvalResult, ExprError, Invocation, Result, Volatility};
+use expr::{Accumulator, EvalContext, EvalResult, Invocation, Result, Volatility};
+use sql_error::SqlError;
 use std::fmt::Write as _;
 
 /// Bytes in one line of base64, which then has 72 characters.
@@ -41,7 +42,7 @@ pub(crate) fn register(r: &mut Registry) {
             return Ok(Datum::Null);
         }
         if boolean(args, 1)? && xml::check(text(args, 0)?, true).is_err() {
-            return Err(ExprError::new("2200L", "not an XML document"));
+            return Err(SqlError::new("2200L", "not an XML document"));
         }
         Ok(args[0].clone())
     });
@@ -82,7 +83,7 @@ fn forest(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 fn instruction(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     let invalid = |sqlstate: &str, why: &str| {
-        ExprError::new(sqlstate, "invalid XML processing instruction")
+        SqlError::new(sqlstate, "invalid XML processing instruction")
             .with_detail(format!("XML processing instruction {why}."))
     };
     let name = xml_name(&args[0])?;
@@ -99,7 +100,7 @@ fn instruction(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 /// A SQL identifier as an XML name, in which `_x0020_` stands for a character that a name cannot have.
 fn xml_name(identifier: &Datum) -> Result<String> {
     let identifier = identifier.as_str().filter(|own| !own.is_empty());
-    let identifier = identifier.ok_or_else(|| ExprError::invalid_parameter("invalid XML name"))?;
+    let identifier = identifier.ok_or_else(|| SqlError::invalid_parameter("invalid XML name"))?;
     check_bytes(identifier.len().saturating_mul(7))?;
     let mut name = String::new();
     for (at, c) in identifier.char_indices() {
@@ -142,7 +143,7 @@ fn value_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<Stri
             let text = json_text_of(value, ty, ctx)?;
             if text.ends_with("infinity") {
                 let kind = if matches!(value, Datum::Date(_)) { "date" } else { "timestamp" };
-                return Err(ExprError::new("22008", format!("{kind} out of range"))
+                return Err(SqlError::new("22008", format!("{kind} out of range"))
                     .with_detail(format!("XML does not support infinite {kind} values.")));
             }
             text

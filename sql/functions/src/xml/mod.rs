@@ -6,7 +6,8 @@ use crate::args::{boolean, text};
 use datum::{Datum, xml};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Volatility};
+use expr::{EvalResult, Volatility};
+use sql_error::SqlError;
 
 pub(crate) fn register(r: &mut Registry) {
     r.strict("xml_is_well_formed_content(text) bool", |args, _| is_well_formed(args, false));
@@ -23,7 +24,7 @@ pub(crate) fn register(r: &mut Registry) {
     });
     r.strict("xmlcomment(text) xml", |args, _| match text(args, 0)? {
         own if own.contains("--") || own.ends_with('-') => {
-            Err(ExprError::new("2200S", "invalid XML comment"))
+            Err(SqlError::new("2200S", "invalid XML comment"))
         }
         own => Ok(format!("<!--{own}-->").into()),
     });

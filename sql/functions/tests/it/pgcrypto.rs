@@ -2,7 +2,8 @@
 
 use datum::TypeContext;
 use expr::cast::output_text;
-use expr::{EvalContext, ExprError, NoSession, ParamTypes, Resolver, SessionFacts};
+use expr::{EvalContext, NoSession, ParamTypes, Resolver, SessionFacts};
+use sql_error::SqlError;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Cancels after more checks than reading the arguments takes.
@@ -13,7 +14,7 @@ impl SessionFacts for LateCancel {
     fn check_cancel(&self) -> expr::Result<()> {
         match self.0.fetch_add(1, Ordering::Relaxed) {
             0..5 => Ok(()),
-            _ => Err(ExprError::new("57014", "cancelled")),
+            _ => Err(SqlError::new("57014", "cancelled")),
         }
     }
 }

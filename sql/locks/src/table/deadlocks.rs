@@ -11,7 +11,7 @@ use super::queue::{Blocked, TableWait};
 use crate::client::Client;
 use core_domain::{LockWait, TxnId};
 use serde::{Deserialize, Serialize};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::collections::{HashMap, HashSet};
 use syntax::locks::TableLockMode;
 

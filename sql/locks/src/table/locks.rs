@@ -36,7 +36,7 @@ use core_domain::hash::{HashMap, HashSet};
 use core_domain::{ReadSpan, Timestamp, TxnId};
 use parking_lot::Mutex;
 use sql_base::limits::Limits;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use syntax::locks::TableLockMode;

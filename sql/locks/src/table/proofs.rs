@@ -16,8 +16,8 @@ use catalog::temporary::is_temporary;
 use core_domain::{
     CommitCheck, KvError, KvResult, KvTransaction, LockMode, Timestamp, TxnId, Unlock, WaitPolicy,
 };
-use sql_base::SqlResult;
 use sql_base::limits::Limits;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;

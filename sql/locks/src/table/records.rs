@@ -22,7 +22,7 @@ use core_domain::{
 };
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use syntax::locks::TableLockMode;

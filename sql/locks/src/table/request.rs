@@ -16,7 +16,7 @@ use super::queue::{TableWait, Waiter, front_rank};
 use crate::client::Client;
 use core_domain::time::cluster_micros;
 use sql_base::limits::Limits;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;

@@ -9,9 +9,10 @@ use expr::Expr;
 use plan::optimize::{Environment, Executor, Options};
 use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
 use plan::{Access, CteId, Field, Subqueries};
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::sync::Arc;
-use syntax::{PlanError, Result};
+use syntax::Result;
 
 /// The rows of a subplan are kept between the executions of a subquery only if they are estimated at no more than this.
 const KEPT_ROWS_MAX: f64 = 100_000.0;
@@ -91,7 +92,7 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         });
     }
     match builder.lost {
-        Some(col) => Err(PlanError::new("XX000", format!("the planner has lost column {col}"))),
+        Some(col) => Err(SqlError::new("XX000", format!("the planner has lost column {col}"))),
         None => Ok(root),
     }
 }

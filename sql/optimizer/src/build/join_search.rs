@@ -196,7 +196,7 @@ impl<'j> Search<'j> {
         }
         let all = levels.pop().into_iter().flatten();
         all.min_by(|a, b| self.price(a).total_cmp(&self.price(b))).ok_or_else(|| {
-            syntax::PlanError::new("XX000", "the planner has found no order of joins")
+            sql_error::SqlError::new("XX000", "the planner has found no order of joins")
         })
     }
 

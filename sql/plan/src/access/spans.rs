@@ -7,7 +7,8 @@ use super::{KeyBound, KeyPart, KeyRange, PatternKind};
 use catalog::keys::IndexKeys;
 use core_domain::{Key, Span};
 use datum::{Datum, SqlType};
-use expr::{Comparison, EvalContext, Expr, ExprError, Result};
+use expr::{Comparison, EvalContext, Expr, Result};
+use sql_error::SqlError;
 use std::ops::Bound;
 
 const DAY_MICROS: i64 = 86_400_000_000;
@@ -196,8 +197,8 @@ pub fn merge(spans: &mut Vec<Span>) {
     });
 }
 
-fn unencodable(error: catalog::CatalogError) -> ExprError {
-    ExprError::new("54000", error.to_string())
+fn unencodable(error: SqlError) -> SqlError {
+    SqlError::new("54000", error.to_string())
 }
 
 /// `None` for NULL. The pairs of types are those of `terms::match_of`.

@@ -55,7 +55,7 @@ pub struct Planned {
     pub params: Vec<SqlType>,
     pub param_modifiers: Vec<expr::ParamModifier>,
     /// The error of a constant expression, which every execution raises.
-    pub failure: Option<expr::ExprError>,
+    pub failure: Option<sql_error::SqlError>,
     /// What Describe answers; `None` for a statement that returns no rows.
     pub columns: Option<Vec<OutColumn>>,
     /// Whether the plan stays right until the catalog, the search path or the parameter types

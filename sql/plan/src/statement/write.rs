@@ -242,10 +242,10 @@ impl OnConflict {
         }
     }
 
-    pub fn no_arbiter() -> syntax::PlanError {
+    pub fn no_arbiter() -> sql_error::SqlError {
         let message =
             "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-        syntax::PlanError::new("42P10", message)
+        sql_error::SqlError::new("42P10", message)
     }
 }
 

@@ -7,7 +7,7 @@ use crate::ast::{
 };
 use crate::conditions::{Condition, is_sqlstate, sqlstates_named};
 use datum::SqlType;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::Tok;
 
 impl Parser<'_> {

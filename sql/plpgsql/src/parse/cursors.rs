@@ -6,7 +6,7 @@ use super::tokens::syntax;
 use crate::ast::{Action, CursorCall, Direction, Query, Sql, VariableId};
 use datum::SqlType;
 use executor::nested::Nested;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::FetchDirection::{self, Absolute, Backward, First, Forward, Last, Relative};
 use syntax::{Statement, Tok};
 

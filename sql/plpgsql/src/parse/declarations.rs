@@ -6,7 +6,7 @@ use crate::ast::{BoundCursor, Declaration, SqlKind, VariableId};
 use catalog::Relation;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Parser<'_> {
@@ -128,7 +128,7 @@ impl Parser<'_> {
                 })?
             };
             if self.accept("[") || self.accept("array") {
-                return Err(sql_base::SqlError::unsupported("an array of %TYPE or %ROWTYPE"));
+                return Err(sql_error::SqlError::unsupported("an array of %TYPE or %ROWTYPE"));
             }
             return Ok(ty);
         }
@@ -151,7 +151,7 @@ impl Parser<'_> {
             .or_else(|| {
                 self.host.type_named(&quoted(name)).ok().filter(|ty| ty.ty.composite().is_some())
             })
-            .ok_or_else(|| catalog::CatalogError::no_relation(&name.join(".")).into())
+            .ok_or_else(|| SqlError::no_relation(&name.join(".")).into())
     }
 
     /// The collation that comes with the next type, if that is `name%TYPE`. It consumes nothing.

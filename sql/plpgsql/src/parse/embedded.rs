@@ -6,7 +6,7 @@ use crate::ast::{
     Action, Dynamic, IntoClause, Query, Sql, SqlKind, Step, Subscript, Target, Targets,
 };
 use datum::blanks::TrimBlanks;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::Tok;
 
 impl<'a> Parser<'a> {

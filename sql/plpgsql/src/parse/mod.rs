@@ -21,7 +21,7 @@ use crate::signature::{Kind, Signature};
 use crate::trigger;
 use datum::{ColumnType, SqlType};
 use executor::nested::Nested;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::{Tok, Token, VariableConflict};
 
 const CONFLICT_RULES: [(&str, VariableConflict); 3] = [

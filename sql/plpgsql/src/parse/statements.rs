@@ -7,7 +7,7 @@ use crate::conditions::sqlstates_named;
 use crate::signature::Kind;
 use datum::SqlType;
 use plan::stack::with_stack;
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 use syntax::Tok;
 
 /// How deep blocks, loops and conditionals may nest.

@@ -1,7 +1,7 @@
 //! Reading tokens: keywords, names, and syntax errors at the current position.
 
 use super::Parser;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::Tok;
 
 /// Words that cannot name a variable unless they are quoted.

@@ -10,7 +10,7 @@
 use super::{Frame, Typed};
 use crate::ast::VariableId;
 use datum::{ColumnType, SqlType};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Frame<'_> {

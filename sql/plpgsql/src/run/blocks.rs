@@ -8,7 +8,7 @@ use crate::ast::{Block, Declaration, Exceptions};
 use crate::checks::setting;
 use datum::{Datum, SqlType};
 use sql_base::memory::Kept;
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 
 impl<'a> Frame<'a> {
     pub(super) async fn block(&mut self, block: &'a Block) -> SqlResult<Flow> {

@@ -5,7 +5,7 @@
 
 use super::Frame;
 use parking_lot::Mutex;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::fmt;
 use std::sync::Arc;
 

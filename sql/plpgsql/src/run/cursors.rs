@@ -7,7 +7,7 @@ use crate::parse::declare_cursor;
 use datum::{Datum, SqlType};
 use executor::nested::{Executed, NestedPlan};
 use plan::FetchPlan;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::options::FetchDirection;
 

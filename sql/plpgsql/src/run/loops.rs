@@ -6,7 +6,7 @@ use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use executor::nested::Executed;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 enum Iteration<'a> {

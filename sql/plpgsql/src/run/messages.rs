@@ -5,7 +5,7 @@ use crate::ast::{Diagnostic, ErrorField, Raise, Sql, Target};
 use crate::checks::switch;
 use crate::conditions::sqlstate_of;
 use datum::Datum;
-use sql_base::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult};
 use std::collections::BTreeMap;
 
 impl Frame<'_> {

@@ -32,7 +32,7 @@ use executor::nested::Nested;
 use futures::future::BoxFuture;
 use plan::stack::Deep;
 use sql_base::memory::Kept;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use values::Values;

@@ -8,7 +8,7 @@ use super::{Frame, Typed};
 use crate::ast::{Sql, Step, Subscript, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use expr::{Expr, ParamTypes, Resolver};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A [`Step`] with its subscripts evaluated.

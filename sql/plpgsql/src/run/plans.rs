@@ -9,7 +9,7 @@ use crate::ast::{Sql, SqlKind, VariableId};
 use crate::program::PlanEntry;
 use datum::{Datum, RecordShape, SqlType};
 use executor::nested::{Executed, NestedPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::{VariableType, Variables};
 

@@ -10,7 +10,7 @@ use executor::nested::Executed;
 use plan::Plan;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::{Statement, Variables};
 

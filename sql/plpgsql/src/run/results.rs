@@ -6,7 +6,8 @@ use super::{Frame, Typed};
 use crate::ast::{Query, Sql, VariableId};
 use crate::signature::Kind;
 use datum::{Datum, SqlType};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Frame<'_> {

@@ -4,9 +4,9 @@
 
 use crate::ast::VariableId;
 use datum::{ArrayValue, Datum};
-use sql_base::SqlResult;
 use sql_base::memory::Kept;
 use sql_base::sharing::{own_bytes, shared_address};
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The reservation changes in steps of this size, so that most calls and assignments leave the node's budget alone.

@@ -9,7 +9,8 @@ use crate::signature::shape_of;
 use datum::{ColumnType, Datum, RecordValue, SqlType};
 use executor::nested::Executed;
 use executor::stream::ColumnDesc;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// How deep rows and arrays may nest in a `record` variable. A loop could otherwise build a value that overflows the

@@ -5,7 +5,7 @@ use crate::state::Session;
 use crate::state::transaction::Block;
 use settings::registry::SPECS;
 use settings::{Identity, system};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::SettingValue;
 
 /// `name`: `None` resets all.

@@ -18,7 +18,7 @@ use plan::{ExecutePlan, ExplainPlan, Plan, PreparePlan, SessionPlan};
 use settings::registry::{at, is_for_superusers, position};
 use settings::{Effective, Settings, is_causal_token, join_values};
 use sql_base::limits::Deadline;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::options::{DiscardTarget, SettingScope, SettingValue};

@@ -19,7 +19,7 @@ use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream, Tables};
 use plan::{CursorPlan, FetchPlan, Plan, TargetSource, WriteOp};
 use sql_base::memory::Kept;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Instant;
 use syntax::options::FetchDirection;

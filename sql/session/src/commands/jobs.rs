@@ -6,7 +6,7 @@ use crate::state::transaction::Block;
 use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream};
 use plan::{JobPlan, Tag};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(crate) async fn job_command(

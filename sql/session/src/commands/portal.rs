@@ -8,8 +8,9 @@ use crate::state::portals::{Run, no_cursor};
 use executor::statement::Outcome;
 use executor::stream::RowStream;
 use plan::FetchPlan;
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::FetchDirection;
 
 const ROWS_PER_BATCH: usize = 10_000;

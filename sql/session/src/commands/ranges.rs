@@ -5,7 +5,7 @@ use crate::state::transaction::Block;
 use core_domain::RangeAdmin;
 use executor::statement::Outcome;
 use plan::{RangesPlan, Tag};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Done at once, and not undone by anything: so not in a transaction block.
 pub(crate) async fn arrange_ranges(

@@ -7,7 +7,7 @@ use core_domain::time::cluster_micros;
 use core_domain::{AuditKind, ReplicationMode, StatementMode};
 use futures::future::BoxFuture;
 use plan::Tag;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::SubscriptionAction;
 
 pub(super) fn subscription_command<'a>(

@@ -10,7 +10,8 @@ use datum::keywords::quote_identifier;
 use executor::ddl::role::verifier;
 use executor::statement::Outcome;
 use futures::future::BoxFuture;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.

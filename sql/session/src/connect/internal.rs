@@ -12,7 +12,7 @@ use executor::execution::ExecContext;
 use executor::table_code::TableCode;
 use futures::future::BoxFuture;
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -17,7 +17,7 @@ use datum::PgVersion;
 use futures::future::BoxFuture;
 use settings::registry::{at, position};
 use settings::{Settings, UNPRIVILEGED};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What an internal session starts with, whatever its role and its database were given.
@@ -195,7 +195,7 @@ fn apply_stored_settings(core: &SessionCore, catalog: &Catalog) {
 }
 
 fn fatal(mut error: SqlError) -> SqlError {
-    error.severity = sql_base::Severity::Fatal;
+    error.severity = sql_error::Severity::Fatal;
     error
 }
 

@@ -12,7 +12,7 @@ use executor::statement::Outcome;
 use executor::table_code::TableCode;
 use jobs::{Goal, IndexTask, Task, store};
 use plan::DdlPlan;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

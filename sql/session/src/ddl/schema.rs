@@ -18,7 +18,7 @@ use executor::execution::ExecContext;
 use executor::write::fire_truncate;
 use plan::{DdlPlan, Plan};
 use settings::{Effective, Restriction, UNPRIVILEGED};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use syntax::locks::TableLockMode;

@@ -30,7 +30,7 @@ use executor::execution::ExecContext;
 use locks::changed_despite_lock;
 use plan::{DdlPlan, Plan};
 use schema_changes::private::{PrivateCatalog, SchemaLocks};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 

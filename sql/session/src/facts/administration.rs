@@ -3,9 +3,9 @@
 use super::{Facts, block_on};
 use crate::monitor::statements::StatementKey;
 use crate::server::peers::{Question, Signal};
+use expr::SessionFacts;
 use expr::session_facts::{Administration, StatisticsReset};
-use expr::{ExprError, SessionFacts};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ impl Administration for Facts {
         if self.in_block && !self.core.is_pipeline_start.load(std::sync::atomic::Ordering::Relaxed)
         {
             let message = "resolve_conflict() cannot run inside a transaction block";
-            return Err(ExprError::new("25001", message));
+            return Err(SqlError::new("25001", message));
         }
         let hand_off = self.server.services.hand_off.get()?;
         let asker = Some(self.scope.database);
@@ -81,7 +81,7 @@ impl Administration for Facts {
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
         if !self.actor().is_superuser(&self.scope.catalog) {
-            return Err(ExprError::new("42501", "must be superuser to reset statistics"));
+            return Err(SqlError::new("42501", "must be superuser to reset statistics"));
         }
         let question = match reset {
             StatisticsReset::Database => Question::ResetUsage(self.scope.database),

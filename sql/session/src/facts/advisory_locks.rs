@@ -6,7 +6,7 @@ use core_domain::{ConsistencyLevel, WaitPolicy};
 use datum::TypeContext;
 use expr::session_facts::{AdvisoryKey, AdvisoryLocking};
 use locks::advisory::Wanted;
-use sql_base::{About, SqlError};
+use sql_error::{About, SqlError};
 
 impl AdvisoryLocking for Facts {
     fn advisory_lock(

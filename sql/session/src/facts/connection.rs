@@ -3,8 +3,8 @@
 use super::{Facts, block_on};
 use crate::session_core::identity::role_name;
 use core_domain::{TxnId, TxnStatus};
-use expr::ExprError;
 use expr::session_facts::{ConnectionInfo, TransactionInfo};
+use sql_error::SqlError;
 
 impl ConnectionInfo for Facts {
     fn current_user(&self) -> String {
@@ -89,7 +89,7 @@ impl TransactionInfo for Facts {
     fn export_snapshot(&self) -> expr::Result<String> {
         let snapshot = self
             .snapshot
-            .ok_or_else(|| ExprError::unsupported("pg_export_snapshot() in this statement"))?;
+            .ok_or_else(|| SqlError::not_supported("pg_export_snapshot() in this statement"))?;
         self.core.has_exported_snapshot.store(true, std::sync::atomic::Ordering::Relaxed);
         Ok(snapshot.0.to_string())
     }

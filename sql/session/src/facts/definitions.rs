@@ -4,9 +4,8 @@ use super::CatalogScope;
 use catalog::deparse::{self, partition, routine, statistics, trigger};
 use catalog::{CommentKey, Relation};
 use datum::TypeContext;
-use expr::ExprError;
 use expr::session_facts::{DefinitionOf, ObjectDefinitions, ObjectNames};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 impl CatalogScope {
     /// `None` if the catalog has no such object, or the object has no such part.
@@ -45,10 +44,10 @@ impl CatalogScope {
 
 impl ObjectDefinitions for CatalogScope {
     fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
-        let no_table = || ExprError::new("42P01", format!("relation \"{table}\" does not exist"));
+        let no_table = || SqlError::new("42P01", format!("relation \"{table}\" does not exist"));
         let oid = self.relation_oid(table).ok_or_else(no_table)?;
         let no_column = |relation: &str| {
-            ExprError::new(
+            SqlError::new(
                 "42703",
                 format!("column \"{column}\" of relation \"{relation}\" does not exist"),
             )

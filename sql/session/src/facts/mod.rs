@@ -24,14 +24,14 @@ use core_domain::KvTransaction;
 use core_domain::time::cluster_micros;
 use datum::Datum;
 use executor::sequence;
+use expr::SessionFacts;
 use expr::session_facts::{
     Administration, AdvisoryLocking, ConnectionInfo, NotifyChannels, ObjectDefinitions,
     ObjectNames, ObjectSizes, PrivilegeInquiry, SequenceAccess, TransactionInfo,
 };
-use expr::{ExprError, SessionFacts};
 use settings::registry::{at, position};
 use sql_base::limits::{Deadline, Limits};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -72,7 +72,7 @@ impl Facts {
         match self.txn.options().read_only {
             true => {
                 let message = format!("cannot execute {function} in a read-only transaction");
-                Err(ExprError::new("25006", message))
+                Err(SqlError::new("25006", message))
             }
             false => Ok(()),
         }
@@ -128,7 +128,7 @@ impl SessionFacts for Facts {
                 Ok(Some(self.mode(at)))
             }
             Some(at::LAST_GUARANTEE) => {
-                let error = ExprError::unsupported("current_setting of \"last_guarantee\"");
+                let error = SqlError::not_supported("current_setting of \"last_guarantee\"");
                 Err(error.with_hint("Use SHOW last_guarantee."))
             }
             _ => Ok(self.core.settings.lock().show(name).ok()),

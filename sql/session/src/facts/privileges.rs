@@ -8,7 +8,7 @@ use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
 use expr::session_facts::{ConnectionInfo, ObjectKind, ObjectName, PrivilegeInquiry};
 use settings::Actor;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 impl Facts {
     /// `None` if no object has that oid.

@@ -9,7 +9,8 @@ use core_domain::Timestamp;
 use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
 use expr::{ReplicationCall, SessionFacts};
-use sql_base::{Row, SqlError, SqlResult, records};
+use sql_base::{Row, records};
+use sql_error::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use system_tables::column_numbers;
 

@@ -5,7 +5,7 @@ use crate::session_core::identity::Authority;
 use catalog::{Catalog, Oid, Privileges, Relation, Securable, deparse};
 use datum::TypeContext;
 use expr::session_facts::{ObjectKind, ObjectName, ObjectNames};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use system_tables::LANGUAGES;
 

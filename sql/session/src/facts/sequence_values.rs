@@ -13,9 +13,8 @@ use catalog::{Privileges, Securable, SequenceDescriptor};
 use core_domain::ConsistencyLevel;
 use executor::sequence::resets::Reset;
 use executor::sequence::{self, Taken};
-use expr::ExprError;
 use expr::session_facts::SequenceAccess;
-use sql_base::SqlResult;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -88,7 +87,7 @@ impl SequenceAccess for Facts {
         self.scope
             .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         self.core.sequences.lock().current.get(&sequence).copied().ok_or_else(|| {
-            ExprError::new(
+            SqlError::new(
                 "55000",
                 format!(
                     "currval of sequence \"{}\" is not yet defined in this session",
@@ -118,7 +117,7 @@ impl SequenceAccess for Facts {
         memory
             .last
             .and_then(|last| memory.current.get(&last).copied())
-            .ok_or_else(|| ExprError::new("55000", "lastval is not yet defined in this session"))
+            .ok_or_else(|| SqlError::new("55000", "lastval is not yet defined in this session"))
     }
 
     fn sequence_data(&self, sequence: u32) -> expr::Result<(i64, bool)> {

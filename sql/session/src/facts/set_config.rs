@@ -8,7 +8,7 @@ use super::Facts;
 use crate::session_core::Request;
 use settings::registry::{at, position};
 use settings::{Restriction, restricted};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 
 impl Facts {

@@ -6,7 +6,7 @@ use crate::server::sizes::Sizes;
 use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::{Privileges, Securable};
 use expr::session_facts::{ObjectKind, ObjectName, ObjectSizes, RelationSize};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 impl ObjectSizes for Facts {
     fn analyzed_rows(&self, relation: u32) -> expr::Result<i64> {

@@ -13,7 +13,7 @@ use catalog::statistics::Analysis;
 use executor::execution::ExecContext;
 use jobs::store;
 use locks::prepared;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

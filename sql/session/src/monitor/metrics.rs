@@ -2,7 +2,7 @@
 
 use core_domain::ConsistencyLevel;
 use plan::{Plan, Planned};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::sync::OnceLock;
 use std::time::Duration;
 use telemetry::metrics::{

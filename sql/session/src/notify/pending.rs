@@ -7,7 +7,7 @@
 
 use super::Message;
 use super::events::is_of_cluster;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 

@@ -20,7 +20,7 @@ use core_domain::{
     Span, StatementMode, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
 };
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

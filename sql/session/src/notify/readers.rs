@@ -19,7 +19,7 @@ use core_domain::{
     StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

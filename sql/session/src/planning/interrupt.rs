@@ -5,11 +5,11 @@ use crate::session_core::SessionCore;
 use crate::session_core::limits::{cancelled, timed_out};
 use crate::state::Session;
 use core_domain::time::cluster_micros;
-use expr::{ExprError, SessionFacts};
-use sql_base::{SqlError, cpu};
+use expr::SessionFacts;
+use sql_base::cpu;
+use sql_error::SqlError;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
-use syntax::PlanError;
 
 /// Texts of this size take milliseconds to scan, in passes that do not check for interrupts.
 const LONG_TEXT_BYTES: usize = 32 << 10;
@@ -28,21 +28,20 @@ impl PlanningLimits<'_> {
         let now = Instant::now();
         self.check_at(now)?;
         metering::check()
-            .map_err(|why| PlanError::new("53200", "out of memory").detail(why.to_string()))?;
+            .map_err(|why| SqlError::new("53200", "out of memory").with_detail(why.to_string()))?;
         cpu::checkpoint(now, || self.check_at(Instant::now()).is_err());
         Ok(())
     }
 
     fn check_at(&self, now: Instant) -> syntax::Result<()> {
-        let stop = |sqlstate, error: SqlError| Err(PlanError::new(sqlstate, error.message.clone()));
         if self.core.is_terminated() {
-            return stop("57P01", cancelled(self.core));
+            return Err(cancelled(self.core));
         }
         if self.core.is_cancelled() && !self.was_cancelled {
-            return stop("57014", cancelled(self.core));
+            return Err(cancelled(self.core));
         }
         match self.deadline {
-            Some(deadline) if now >= deadline => stop("57014", timed_out()),
+            Some(deadline) if now >= deadline => Err(timed_out()),
             _ => Ok(()),
         }
     }
@@ -54,7 +53,7 @@ impl SessionFacts for PlanningLimits<'_> {
     }
 
     fn check_cancel(&self) -> expr::Result<()> {
-        self.check().map_err(|error| ExprError::new(error.sqlstate, error.message))
+        self.check()
     }
 }
 
@@ -76,7 +75,7 @@ impl SessionFacts for ShortWorkOnly {
 
     fn check_cancel(&self) -> expr::Result<()> {
         match self.has_checked.swap(true, Ordering::Relaxed) {
-            true => Err(ExprError::internal("too long for the shortest path")),
+            true => Err(SqlError::internal("too long for the shortest path")),
             false => Ok(()),
         }
     }

@@ -13,10 +13,11 @@ use catalog::{
 use datum::ColumnType;
 use plan::{Plan, Planned, WriteOp};
 use settings::Identity;
+use sql_error::SqlError;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use syntax::Result;
 use syntax::locks::TableLockMode;
-use syntax::{PlanError, Result};
 
 /// Which definitions of an object take part in a statement.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -174,14 +175,14 @@ impl Lender<'_> {
         name_of(self.catalog, object).map_or(object.to_string(), |(_, name)| name.to_owned())
     }
 
-    fn refusal(self, borrowed: &str, object: Oid, owner: Oid) -> PlanError {
+    fn refusal(self, borrowed: &str, object: Oid, owner: Oid) -> SqlError {
         let name = self.name(object);
         let [owner, role] = [owner, self.role].map(|own| self.catalog.role_name(own));
         let message = format!(
             "the use of {borrowed} in \"{name}\" comes from role \"{owner}\", and cannot run as role \"{role}\" in the background"
         );
         let hint = "Give the object to the second role, or have a superuser set trusted_owner for the first.";
-        PlanError::new("42501", message).hint(hint)
+        SqlError::new("42501", message).with_hint(hint)
     }
 }
 

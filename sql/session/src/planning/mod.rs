@@ -29,7 +29,7 @@ use executor::stream::ColumnDesc;
 use interrupt::before_scanning;
 use plan::{Plan, Planned};
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -440,9 +440,9 @@ pub(crate) fn describe(columns: &[plan::OutColumn]) -> Arc<[ColumnDesc]> {
 }
 
 /// Errors that a newer catalog may cure.
-fn may_be_stale(error: &syntax::PlanError) -> bool {
+fn may_be_stale(error: &SqlError) -> bool {
     matches!(
-        error.sqlstate,
+        error.sqlstate.as_str(),
         "42P01" | "42P10" | "42703" | "3F000" | "42704" | "3D000" | "42883" | "42501" | "55000"
     ) || (error.sqlstate == "22P02"
         && (error.message.contains(" enum ") || error.message.contains(" record ")))

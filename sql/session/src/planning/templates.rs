@@ -17,7 +17,7 @@ use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
 use expr::ParamModifier;
 use plan::Plan;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Session {

@@ -19,7 +19,7 @@ use datum::TypeContext;
 use executor::execution::TriggerCall;
 use settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use sql_base::limits::Deadline;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::schema::Volatility;

@@ -16,10 +16,11 @@ use crate::session_core::SessionCore;
 use crate::state::Session;
 use datum::Datum;
 use executor::execution::TriggerCall;
-use expr::{BoundRoutine, ExprError};
+use expr::BoundRoutine;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 
@@ -118,6 +119,6 @@ impl Facts {
         let result = metering::unguarded(|| {
             unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call))
         });
-        result.map_err(|error| ExprError::from(error.clone()).with_original(error))
+        result
     }
 }

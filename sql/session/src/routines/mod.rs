@@ -28,9 +28,10 @@ use executor::stream::{ColumnDesc, RowStream};
 use expr::BoundRoutine;
 use frame::{Body, Origin};
 use plan::{Plan, Planned};
+use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Compiled forms of one routine, for different types or tables.

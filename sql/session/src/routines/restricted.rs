@@ -11,7 +11,7 @@ use core_domain::hash::HashMap;
 use plan::{Plan, Planned, SessionPlan};
 use settings::registry::at;
 use settings::{Effective, Restriction, restricted};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::mem::take;
 use syntax::options::TxnPlan;
 

@@ -8,7 +8,8 @@ use datum::{ColumnType, Datum, SqlType};
 use executor::nested::{Executed, Nested, NestedPlan};
 use executor::stream::ColumnDesc;
 use expr::{BoundCast, BoundRoutine, CoercionContext};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
 impl SqlBody {

@@ -16,7 +16,7 @@ use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use plan::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan};
-use sql_base::{Notice, SqlError, SqlResult};
+use sql_error::{Notice, SqlError, SqlResult};
 use std::any::Any;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;

@@ -4,7 +4,7 @@ use super::{Server, login_rules};
 use core_domain::{DomainEvent, Feature};
 use settings::registry::{SPECS, position};
 use settings::system::{self, ClusterSettings, Source, SystemSettings};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.

@@ -7,7 +7,8 @@ use core_domain::AuditKind;
 use jobs::{Job, persistently, store};
 use settings::Effective;
 use sql_base::limits::Limits;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

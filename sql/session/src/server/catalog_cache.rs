@@ -23,7 +23,7 @@ use core_domain::{
     ReadWish, ScanOptions, Span, StatementMode, Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

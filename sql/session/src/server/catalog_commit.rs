@@ -7,7 +7,8 @@ use catalog::{Catalog, persistence};
 use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPolicy};
 use schema_changes::CatalogUpdate;
 use schema_changes::private::SchemaLocks;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 impl Server {

@@ -9,7 +9,7 @@ use core_domain::{
     Key, KvStore, ReadWish, ScanOptions, StatementMode, Timestamp, TxnOptions, Value,
 };
 use serde::{Deserialize, Serialize};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// The catalog's stored records.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -9,7 +9,8 @@ use core_domain::{
     StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
 use settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
-use sql_base::{SqlError, SqlResult, memory};
+use sql_base::memory;
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

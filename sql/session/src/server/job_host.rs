@@ -5,7 +5,8 @@ use super::peers::Question;
 use core_domain::{DomainEvent, KvStore, NodeId};
 use jobs::{JobHost, Jobs, Task, store};
 use settings::system::SystemSettings;
-use sql_base::{SqlResult, records};
+use sql_base::records;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Server {

@@ -17,7 +17,7 @@ use crate::session_core::SessionCore;
 use core_domain::services::{Service, Tracker};
 use core_domain::{DomainEvent, KvStore, KvTransaction, NodeId, SeenEvent, Timestamp};
 use parking_lot::Mutex;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};

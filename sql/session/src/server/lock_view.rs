@@ -20,7 +20,7 @@ use core_domain::services::Blocker;
 use core_domain::{LockMode, LockWait, TxnId};
 use locks::prepared::{self, PreparedTransaction};
 use locks::{Blocked, TableWait};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 use system_tables::LockInfo;

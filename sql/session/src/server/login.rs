@@ -12,7 +12,7 @@ use executor::ddl::role::{is_password_of, mac, verifier};
 use parking_lot::Mutex;
 use settings::Actor;
 use settings::system::SystemSettings;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Instant;

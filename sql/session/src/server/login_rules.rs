@@ -5,7 +5,7 @@ use super::login::current_verifier;
 use catalog::Catalog;
 use catalog::snapshot::role_graph;
 use login::{Client, Denial, Ldap, Method, OAuth, Policy, Role, Rule, Transport};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

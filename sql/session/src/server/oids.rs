@@ -10,7 +10,8 @@ use catalog::{Catalog, Oid, persistence};
 use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
 use schema_changes::CatalogChange;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::ops::Range;
 use std::time::Duration;
 

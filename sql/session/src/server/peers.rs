@@ -31,7 +31,7 @@ use locks::{Blocked, LockQuestion, TableWait};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_base::peer_messages::{decode, encode};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;

@@ -5,7 +5,7 @@ use catalog::placement::{LEADER_LOCALITIES, REPLICATION_FACTOR};
 use catalog::{Catalog, placement_rules};
 use core_domain::placement::{Rule, Rules};
 use core_domain::{Feature, Key, Span};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// Each table that is confined costs two ranges, so a database with more tables is left whole.
 const CONFINED_TABLES_MAX: usize = 256;

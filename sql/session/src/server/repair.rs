@@ -6,7 +6,8 @@ use core_domain::{Key, NodeId, RangeId, ReadAt, Span, WaitPolicy};
 use executor::number_blocks;
 use futures::{StreamExt, stream};
 use schema_changes::CatalogChange;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 use system_tables::RangeCheckInfo;
 

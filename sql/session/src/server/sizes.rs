@@ -15,7 +15,7 @@ use catalog::keys::{IndexKeys, RowKeys};
 use catalog::{IndexDescriptor, Relation, TableDescriptor, persistence};
 use core_domain::{IsolationLevel, KvTransaction, ScanOptions, Span, StatementMode, TxnOptions};
 use expr::session_facts::RelationSize;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// So much of a span is read before the engine is asked about the rest.

@@ -6,7 +6,7 @@
 use super::Server;
 use core_domain::time::cluster_micros;
 use core_domain::{CLOCK_OFFSET_MAX, Timeline, Timestamp};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::Duration;
 

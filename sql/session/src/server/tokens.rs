@@ -5,7 +5,7 @@ use core_domain::{
     CausalToken, ConsistencyLevel, KvError, ReadWish, StatementMode, Timestamp, TokenError,
     TxnOptions,
 };
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 

@@ -6,7 +6,7 @@ use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use settings::registry::{SPECS, at, is_for_superusers, position};
 use settings::{Actor, Delegate, Effective};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::locks::TableLockMode;
@@ -87,8 +87,7 @@ impl Authority {
         {
             return Ok(());
         }
-        Err(catalog::CatalogError::permission_denied(Securable::Routine(routine.oid), catalog)
-            .into())
+        Err(catalog::permission_denied(Securable::Routine(routine.oid), catalog).into())
     }
 
     /// For a plan that holds `tables` to write them.

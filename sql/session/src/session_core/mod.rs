@@ -20,7 +20,7 @@ use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
 use sql_base::memory::Kept;
-use sql_base::{Notice, SqlError, SqlResult};
+use sql_error::{Notice, SqlError, SqlResult};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use crate::server::Server;
 use crate::session_core::SessionCore;
 use core_domain::token::Dot;
 use core_domain::{LeftHint, Timestamp};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::time::Duration;
 
 #[derive(Default)]

@@ -9,7 +9,7 @@ use crate::session_core::SessionCore;
 use core_domain::Guarantee;
 use parking_lot::Mutex;
 use settings::Effective;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Instant;

@@ -45,7 +45,7 @@ use portals::Portals;
 use settings::registry::at;
 use settings::{Actor, Effective};
 use sql_base::limits::Limits;
-use sql_base::{Notice, SqlError, SqlResult};
+use sql_error::{Notice, SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;

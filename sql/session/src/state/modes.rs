@@ -4,7 +4,7 @@ use super::transaction::{Block, Transaction};
 use crate::session_core::SessionCore;
 use settings::isolation_level;
 use settings::registry::at;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::TxnModes;
 
 impl Transaction {

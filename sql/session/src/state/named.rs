@@ -6,7 +6,7 @@ use core_domain::hash::HashMap;
 use core_domain::time::cluster_micros;
 use executor::execution::Named;
 use executor::statement::Outcome;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use system_tables::PreparedInfo;
 

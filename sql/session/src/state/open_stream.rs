@@ -4,7 +4,7 @@ use super::Session;
 use catalog::Catalog;
 use datum::TypeContext;
 use executor::stream::RowStream;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::sync::{Arc, Weak};
 
 /// Rows that a block's next statement must not disturb.

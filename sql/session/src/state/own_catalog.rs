@@ -6,7 +6,8 @@ use catalog::Catalog;
 use core_domain::WaitPolicy;
 use parking_lot::Mutex;
 use schema_changes::private::PrivateCatalog;
-use sql_base::{SqlError, SqlResult, records};
+use sql_base::records;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// One state of a transaction's changes. A savepoint keeps an earlier one.

@@ -10,7 +10,7 @@ use executor::current_rows::CurrentRow;
 use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream, Tables};
 use parking_lot::Mutex;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use system_tables::CursorInfo;

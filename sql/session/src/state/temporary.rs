@@ -9,7 +9,7 @@ use catalog::{Catalog, Oid};
 use core_domain::{Key, Span, TableId};
 use parking_lot::Mutex;
 use schema_changes::{CatalogChange, temporary};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::OnCommit;

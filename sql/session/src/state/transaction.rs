@@ -31,7 +31,7 @@ use locks::{TableCheck, TableGuards};
 use parking_lot::Mutex;
 use plan::Planned;
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -4,7 +4,7 @@ use crate::session_core::{QUEUED, SessionCore};
 use crate::state::Session;
 use admission::Priority;
 use admission::wait_limit::{self, Interrupt};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -88,7 +88,7 @@ mod tests {
         let waited =
             session.core.clone().limit_waits(async { wait_limit::reached(Duration::ZERO) });
         let reason = waited.await.unwrap().reason().to_owned();
-        let error = sql_base::SqlError::from(KvError::Unavailable { range: RangeId(1), reason });
+        let error = sql_error::SqlError::from(KvError::Unavailable { range: RangeId(1), reason });
         assert_eq!(error.sqlstate, "57P01");
     }
 

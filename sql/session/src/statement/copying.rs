@@ -11,7 +11,7 @@ use executor::copy::{self, CopyIn};
 use executor::statement::Outcome;
 use futures::future::BoxFuture;
 use plan::{CopyDirection, Plan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use tokio::task::coop::unconstrained;
 

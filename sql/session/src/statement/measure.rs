@@ -18,7 +18,7 @@ use crate::state::meter::Planning;
 use crate::state::transaction::Block;
 use datum::{Datum, TypeContext};
 use settings::Effective;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};

@@ -59,8 +59,9 @@ use executor::stream::{RowSource, RowStream, Tables};
 use futures::future::BoxFuture;
 use plan::{CopyDirection, Plan, UtilityPlan};
 use settings::Actor;
+use sql_base::Row;
 use sql_base::limits::Deadline;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use unavailable::explain_damage;
@@ -376,6 +377,7 @@ impl Session {
     /// Removes the detail of an error if it shows values that the session may not read.
     pub fn redact(&self, error: &mut SqlError) {
         let Some((table, columns)) = error.shown_columns.take() else { return };
+        let columns = Vec::from_iter(columns.into_iter().map(catalog::ColumnId));
         let catalog = self.known_catalog();
         let may_read = |actor: Actor| {
             !actor.is_enforced

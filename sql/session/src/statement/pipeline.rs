@@ -10,7 +10,7 @@ use crate::state::Session;
 use crate::state::transaction::Block;
 use locks::advisory::SessionLocks;
 use plan::{CopyDirection, DdlPlan, JobPlan, Plan, SessionPlan, UtilityPlan};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::sync::atomic::Ordering;
 use syntax::options::{DiscardTarget, SettingScope, TxnPlan};
 

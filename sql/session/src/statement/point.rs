@@ -36,8 +36,9 @@ use executor::stream::RowStream;
 use executor::table_code::TableCode;
 use expr::EvalContext;
 use plan::{OltpPlan, Plan};
+use sql_base::Row;
 use sql_base::limits::Limits;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -11,8 +11,9 @@ use crate::state::Session;
 use catalog::Oid;
 use core_domain::time::cluster_micros;
 use executor::sequence::{self, Sequences, Taken};
-use expr::{ExprError, SessionFacts};
+use expr::SessionFacts;
 use parking_lot::Mutex;
+use sql_error::SqlError;
 
 pub(crate) struct TentativeValues<'a> {
     core: &'a SessionCore,
@@ -76,7 +77,7 @@ impl SessionFacts for TentativeValues<'_> {
             self.core.take_value(self.sequences, descriptor)
         };
         let taken =
-            taken.ok_or_else(|| ExprError::internal("no value of the sequence is in memory"))?;
+            taken.ok_or_else(|| SqlError::internal("no value of the sequence is in memory"))?;
         self.taken.lock().push((sequence, taken));
         Ok(taken.value)
     }

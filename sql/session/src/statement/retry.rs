@@ -12,7 +12,7 @@ use crate::transaction::lost_race;
 use datum::Datum;
 use executor::statement::Outcome;
 use locks::advisory::{SessionLocks, are_waited_for};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 

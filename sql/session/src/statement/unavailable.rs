@@ -6,7 +6,7 @@ use crate::server::Server;
 use catalog::TableDescriptor;
 use core_domain::{ConsistencyLevel, Key, Span};
 use settings::Effective;
-use sql_base::{About, SqlError};
+use sql_error::{About, SqlError};
 use std::sync::Arc;
 
 pub(super) fn explain_unavailable(

@@ -35,7 +35,7 @@ use plan::{Access, Plan};
 use schema_changes::temporary;
 use snapshot_schema::concurrent_schema_change;
 use sql_base::limits::Deadline;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;

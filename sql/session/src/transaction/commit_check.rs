@@ -29,7 +29,7 @@ use executor::execution::ExecContext;
 use locks::Requester;
 use plan::Plan;
 use settings::Effective;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -5,7 +5,7 @@ use crate::state::transaction::Block;
 use catalog::{Catalog, TableDescriptor};
 use executor::execution::ExecContext;
 use executor::write::{deferred, deferred_unique, exclusion, fire_deferred};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// `names`: `None` for ALL.

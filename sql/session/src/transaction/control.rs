@@ -15,7 +15,7 @@ use executor::statement::Outcome;
 use executor::statistics::uncommitted::Uncommitted;
 use locks::{TableGuards, explain_lost_grant};
 use settings::registry::at;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::options::{TxnModes, TxnPlan};

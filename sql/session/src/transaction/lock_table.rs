@@ -20,7 +20,7 @@ use executor::execution::ExecContext;
 use executor::statement::Outcome;
 use locks::{Requester, prepared};
 use plan::{Plan, UtilityPlan};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 

@@ -13,7 +13,7 @@ use crate::state::Session;
 use crate::state::transaction::Transaction;
 use core_domain::IsolationLevel;
 use sql_base::limits::Limits;
-use sql_base::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
+use sql_error::{About, Loss, LostRace, READ_WRITE_DEPENDENCIES, SqlError};
 
 impl Session {
     /// Says what a lost race was about, in the words of tables.

@@ -19,7 +19,7 @@ use crate::state::transaction::{Block, Transaction};
 use core_domain::{DomainEvent, KvTransaction, TxnOptions};
 use executor::statement::Outcome;
 use plan::Plan;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -22,7 +22,7 @@ use crate::state::transaction::Block;
 use core_domain::time::cluster_micros;
 use core_domain::{CLOCK_OFFSET_MAX, Moment, Timeline, Timestamp};
 use datum::blanks::TrimBlanks;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use syntax::options::TxnModes;
 
 impl Session {

@@ -13,7 +13,7 @@ use core_domain::{
     TxnOptions,
 };
 use executor::write::provisional::takes_hints;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use tokio::time::{Instant, timeout_at};
 
 /// Whether `plan`, which writes, leaves a hint.

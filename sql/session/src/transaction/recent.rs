@@ -17,7 +17,7 @@ use core_domain::{
 };
 use executor::execution::ExecContext;
 use executor::statement::Outcome;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// A query with a larger result begins again, and streams it.
 const READ_AHEAD_ROWS_MAX: usize = 1000;

@@ -3,7 +3,7 @@
 use crate::state::Session;
 use executor::statistics::Preview;
 use futures::future::try_join_all;
-use sql_base::SqlError;
+use sql_error::SqlError;
 
 /// So many tables are stored at a time, to share Raft rounds.
 const PARALLEL_WRITES: usize = 32;

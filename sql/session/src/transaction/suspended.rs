@@ -5,8 +5,9 @@ use crate::state::Session;
 use executor::parts::PART_ROWS_MAX;
 use executor::stream::RowStream;
 use executor::suspended::Suspended;
+use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use syntax::locks::TableLockMode;
 use tokio::task::coop::unconstrained;
 

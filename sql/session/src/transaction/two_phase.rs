@@ -19,7 +19,7 @@ use core_domain::{
 use executor::execution::ExecContext;
 use locks::prepared::{self, PreparedTransaction};
 use plan::DdlPlan;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use syntax::locks::TableLockMode;

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use catalog::types::TypeKind;
 use catalog::{Catalog, Oid};
 use core_domain::{CommitCheck, KvError, KvResult, KvTransaction, Timestamp};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// # Errors

@@ -5,7 +5,7 @@ mod stand_in;
 use crate::server::Server;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use stand_in::stand_in;
 use std::sync::Arc;
 use vectorized::distributed::messages::{self, Answer, Request, Start};

@@ -11,7 +11,7 @@ use core_domain::ReadAt;
 use executor::execution::ExecContext;
 use settings::Settings;
 use sql_base::limits::{Deadline, Limits};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::sync::Arc;
 use vectorized::distributed::messages::Start;

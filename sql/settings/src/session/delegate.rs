@@ -10,7 +10,7 @@ use crate::registry::{at, position};
 use catalog::snapshot::search_guard::SearchGuard;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 
 /// `current_user` of code that has only the privileges of PUBLIC. No role can have this name.
 pub const UNPRIVILEGED: &str = "pg_unprivileged";

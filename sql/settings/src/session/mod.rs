@@ -34,7 +34,7 @@ use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use plan::optimize::{Executor, Options, VectorIndexes};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -304,7 +304,7 @@ impl Settings {
                 // A list is split again whenever a setting changes, which cannot fail.
                 let list_bytes = value.len() + value.matches(',').count() * 2 * size_of::<String>();
                 metering::bounded(metering::ALLOWANCE * list_bytes, || {
-                    Ok::<_, datum::DatumError>(())
+                    Ok::<_, sql_error::SqlError>(())
                 })?;
                 domain::normalise(spec, value, self.effective.types.date_style)?.into()
             }

@@ -4,7 +4,7 @@ use super::Settings;
 use crate::registry::{VERSION_SETTING, position};
 use crate::version::values;
 use datum::PgVersion;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 impl Settings {
     /// Takes the version that the cluster, the database, the role or the connection has asked for.

@@ -2,7 +2,7 @@
 
 use super::{Actor, Name, Restriction, Settings};
 use catalog::Catalog;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// What the session returns to.

@@ -1,7 +1,7 @@
 //! The clauses of SQL/JSON syntax. Their expressions are the arguments of the [`Call`](super::Call) that has them.
 
 use super::{Ident, Pos, TypeName};
-use expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
+use datum::json_options::{Behavior, ItemType, PathFunction, Wrapper};
 
 #[derive(Clone, Debug)]
 pub struct JsonCall {

@@ -13,10 +13,11 @@ mod scanner;
 #[cfg(test)]
 mod tests;
 
-use crate::error::{Interrupt, PlanError, Result};
+use crate::error::{Interrupt, Result};
 use escapes::{unescape_backslashes, unescape_unicode};
 use numbers::{RADIX_DIGITS_MAX, in_decimal};
 use scanner::{Kind, Lexeme, Scanner, continues_word, starts_word};
+use sql_error::SqlError;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Tok {
@@ -155,13 +156,13 @@ impl Lexer<'_> {
         &self.sql.as_bytes()[self.end..]
     }
 
-    fn error(&self, message: &str, start: usize, end: usize) -> PlanError {
+    fn error(&self, message: &str, start: usize, end: usize) -> SqlError {
         let near = self.sql.get(start..end).unwrap_or("");
-        PlanError::syntax(format!("{message} at or near \"{near}\""))
+        SqlError::syntax(format!("{message} at or near \"{near}\""))
             .at(char_position(self.sql, start))
     }
 
-    fn unterminated(&self, start: usize) -> PlanError {
+    fn unterminated(&self, start: usize) -> SqlError {
         let message = match self.sql.as_bytes()[start] {
             b'\'' => "unterminated quoted string",
             b'"' => "unterminated quoted identifier",
@@ -213,7 +214,7 @@ impl Lexer<'_> {
         }
         let text = in_decimal(&self.sql[start..self.end]).ok_or_else(|| {
             let message = format!("a non-decimal constant has more than {RADIX_DIGITS_MAX} digits");
-            PlanError::new("54000", message).at(char_position(self.sql, start))
+            SqlError::new("54000", message).at(char_position(self.sql, start))
         })?;
         let is_integer = text.bytes().all(|b| b.is_ascii_digit());
         Ok(if is_integer { Tok::Int(text) } else { Tok::Decimal(text) })
@@ -289,7 +290,7 @@ impl Lexer<'_> {
         }
         match datum::binary::text_of(&bytes) {
             Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(PlanError::from(error).at(char_position(self.sql, start))),
+            Err(error) => Err(SqlError::from(error).at(char_position(self.sql, start))),
         }
     }
 

@@ -81,7 +81,7 @@ impl<'a> Scanner<'a> {
 
     pub(super) fn next(&mut self) -> Result<Lexeme> {
         // Functions such as `to_regtype` parse their argument.
-        ::expr::work::step();
+        metering::step();
         self.peek()?;
         Ok(self.scanned.pop_front().expect("peek has scanned a lexeme"))
     }

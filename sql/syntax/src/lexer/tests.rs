@@ -1,6 +1,7 @@
 //! The places where sqlparser's tokenizer and PostgreSQL disagree, and the lexer's limits.
 
-use crate::{PlanError, TableOptionRules, Tok, parse, parse_interruptible, tokenize};
+use crate::{TableOptionRules, Tok, parse, parse_interruptible, tokenize};
+use sql_error::SqlError;
 
 /// The tokens' values, separated by blanks. Punctuation appears as its source text.
 fn tokens(sql: &str) -> String {
@@ -143,7 +144,7 @@ fn errors_name_the_text_and_its_character_position() {
         ("U&'a' uescape '+'", "invalid Unicode escape character", "'+'", 15),
         ("U&'a' uescape x", "UESCAPE must be followed by a simple string literal", "x", 15),
     ] {
-        let expected = PlanError::syntax(format!("{message} at or near \"{near}\"")).at(position);
+        let expected = SqlError::syntax(format!("{message} at or near \"{near}\"")).at(position);
         assert_eq!(tokenize(sql).err(), Some(expected), "{sql:?}");
     }
     assert_eq!(tokenize(r"E'\xff'").unwrap_err().sqlstate, "22021");
@@ -169,7 +170,7 @@ fn tokens_do_not_depend_on_where_the_tokenizer_restarts() {
 
 #[test]
 fn scanning_a_long_text_can_be_cancelled() {
-    let cancelled = PlanError::new("57014", "cancelled");
+    let cancelled = SqlError::new("57014", "cancelled");
     let sql = " ".repeat(10_000) + "'unterminated";
     assert_eq!(
         parse_interruptible(&sql, TableOptionRules::NONE, &|| Err(cancelled.clone())).unwrap_err(),

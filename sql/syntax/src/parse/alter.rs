@@ -451,7 +451,7 @@ fn column_options(
             "merge" => of_table.push((format!("merge.{}", column.name), value)),
             "n_distinct" | "n_distinct_inherited" => {}
             _ => {
-                return Err(crate::error::PlanError::new(
+                return Err(sql_error::SqlError::new(
                     "22023",
                     format!("unrecognized parameter \"{name}\""),
                 ));

@@ -139,7 +139,7 @@ impl Parser<'_> {
                 Tok::Op(op) if op == "<" => descending = false,
                 Tok::Op(op) if op == ">" => descending = true,
                 Tok::Op(op) => {
-                    return Err(crate::error::PlanError::unsupported(format!(
+                    return Err(sql_error::SqlError::unsupported(format!(
                         "ORDER BY ... USING {op}"
                     )));
                 }
@@ -263,7 +263,7 @@ impl Parser<'_> {
                 return self.xml_call(word, pos).map(Some);
             }
             "xmlexists" | "xmltable" if self.peek_at(1) == &Tok::LParen => {
-                return Err(crate::error::PlanError::unsupported(word.to_uppercase()));
+                return Err(sql_error::SqlError::unsupported(word.to_uppercase()));
             }
             "collation" if self.word_at(1, "for") => return self.collation_for(pos).map(Some),
             "extract" | "position" | "substring" | "overlay" | "trim" | "treat" | "normalize" => {}

@@ -5,9 +5,10 @@ use crate::ast::{
     AlterTableAction, ColumnConstraint, ConstraintClause, ConstraintClauseKind, ExclusionClause,
     Ident,
 };
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{ForeignKeyAction, ForeignKeyMatch};
+use sql_error::SqlError;
 
 impl Parser<'_> {
     pub(super) fn column_constraint(&mut self, column: &Ident) -> Result<Option<ColumnConstraint>> {
@@ -42,7 +43,7 @@ impl Parser<'_> {
             let text = self.parenthesised(|p| p.stored(|p| p.expr()))?;
             let is_virtual = self.accept_one_of(&["stored", "virtual"]) != Some(0);
             if is_virtual && !always {
-                return Err(PlanError::syntax(
+                return Err(SqlError::syntax(
                     "for a generated column, GENERATED ALWAYS must be specified",
                 ));
             }
@@ -68,10 +69,10 @@ impl Parser<'_> {
         };
         let clause = ConstraintClause { index_options, ..self.constraint_attributes(name, kind)? };
         if clause.deferrable && matches!(clause.kind, ConstraintClauseKind::Check(_)) {
-            return Err(PlanError::syntax("misplaced DEFERRABLE clause"));
+            return Err(SqlError::syntax("misplaced DEFERRABLE clause"));
         }
         if clause.enforced.is_some() && !may_be_unenforced(&clause.kind) {
-            return Err(PlanError::syntax("misplaced ENFORCED clause"));
+            return Err(SqlError::syntax("misplaced ENFORCED clause"));
         }
         refuse_unfit_attributes(&clause)?;
         Ok(Some(ColumnConstraint::Table(clause)))
@@ -179,7 +180,7 @@ impl Parser<'_> {
         };
         *options = self.index_parameters()?;
         if is_temporal && nulls_not_distinct {
-            return Err(PlanError::unsupported("NULLS NOT DISTINCT with WITHOUT OVERLAPS"));
+            return Err(SqlError::unsupported("NULLS NOT DISTINCT with WITHOUT OVERLAPS"));
         }
         Ok(match primary {
             _ if is_temporal => ConstraintClauseKind::TemporalKey { columns, include, primary },
@@ -208,7 +209,7 @@ impl Parser<'_> {
         };
         if has_period != references_period {
             let message = "foreign key must use PERIOD on both tables or on neither";
-            return Err(PlanError::new("42830", message));
+            return Err(SqlError::new("42830", message));
         }
         let mut match_type = ForeignKeyMatch::Simple;
         let mut on_delete = ForeignKeyAction::NoAction;
@@ -218,7 +219,7 @@ impl Parser<'_> {
             match_type = match self.accept_one_of(&["simple", "full"]) {
                 Some(0) => ForeignKeyMatch::Simple,
                 Some(_) => ForeignKeyMatch::Full,
-                None => return Err(PlanError::unsupported("MATCH PARTIAL")),
+                None => return Err(SqlError::unsupported("MATCH PARTIAL")),
             };
         }
         while self.at_word("on") {
@@ -239,7 +240,7 @@ impl Parser<'_> {
                         let message = format!(
                             "a column list with {action} is only supported for ON DELETE actions"
                         );
-                        return Err(PlanError::new("0A000", message));
+                        return Err(SqlError::new("0A000", message));
                     }
                 }
                 None => return Err(self.unexpected()),
@@ -250,7 +251,7 @@ impl Parser<'_> {
                 let message = format!(
                     "unsupported ON {event} action for foreign key constraint using PERIOD"
                 );
-                return Err(PlanError::new("0A000", message));
+                return Err(SqlError::new("0A000", message));
             }
         }
         Ok(ConstraintClauseKind::ForeignKey {
@@ -322,7 +323,7 @@ impl Parser<'_> {
                 break;
             };
             if said.replace(value) == Some(!value) {
-                return Err(PlanError::syntax("conflicting constraint properties"));
+                return Err(SqlError::syntax("conflicting constraint properties"));
             }
         }
         clause.states_deferral = deferrable.is_some() || deferred.is_some();
@@ -330,7 +331,7 @@ impl Parser<'_> {
         clause.deferrable = deferrable.unwrap_or(clause.initially_deferred);
         if clause.initially_deferred && !clause.deferrable {
             let message = "constraint declared INITIALLY DEFERRED must be DEFERRABLE";
-            return Err(PlanError::syntax(message));
+            return Err(SqlError::syntax(message));
         }
         Ok(clause)
     }
@@ -364,5 +365,5 @@ fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
         _ if clause.no_inherit => "NO INHERIT",
         _ => return Ok(()),
     };
-    Err(PlanError::new("0A000", format!("{kind} constraints cannot be marked {attribute}")))
+    Err(SqlError::new("0A000", format!("{kind} constraints cannot be marked {attribute}")))
 }

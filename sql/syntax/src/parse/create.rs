@@ -146,7 +146,7 @@ impl Parser<'_> {
                 .parts
                 .insert(0, Ident { name: TEMPORARY_ALIAS.to_owned(), ..name.parts[0].clone() }),
             Some(schema) if temporary && !names_temporary_schema(schema) => {
-                return Err(crate::error::PlanError::temporary_in_permanent_schema());
+                return Err(sql_error::SqlError::temporary_in_permanent_schema());
             }
             _ => {}
         }
@@ -210,7 +210,7 @@ impl Parser<'_> {
 
     fn query_or_execute(&mut self) -> Result<crate::ast::Query> {
         if self.at_word("execute") {
-            return Err(crate::error::PlanError::unsupported("CREATE TABLE AS EXECUTE"));
+            return Err(sql_error::SqlError::unsupported("CREATE TABLE AS EXECUTE"));
         }
         self.query()
     }
@@ -302,7 +302,7 @@ impl Parser<'_> {
                         return Ok((name, p.signed_number()?));
                     }
                     Tok::Op(sign) if sign == "-" => {
-                        return Err(crate::error::PlanError::unsupported(
+                        return Err(sql_error::SqlError::unsupported(
                             "a negative storage parameter",
                         ));
                     }

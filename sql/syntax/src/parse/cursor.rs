@@ -3,11 +3,12 @@
 use super::NESTING_MAX;
 use super::options::TableOptionRules;
 use crate::ast::{Ident, ObjectName, Pos};
-use crate::error::{Interrupt, PlanError, Result};
+use crate::error::{Interrupt, Result};
 use crate::lexer::{Tok, Token};
 use crate::limits;
 use crate::position::Positions;
 use datum::keywords::{self, may_be_bare_label, may_be_name};
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// Steps between two checks for an interrupt.
@@ -99,14 +100,14 @@ impl<'a> Parser<'a> {
         }
     }
 
-    pub(super) fn unexpected(&self) -> PlanError {
+    pub(super) fn unexpected(&self) -> SqlError {
         let token = self.token();
         if token.tok == Tok::End {
-            return PlanError::syntax("syntax error at end of input")
+            return SqlError::syntax("syntax error at end of input")
                 .at(self.positions.of(token.start));
         }
         let near = &self.sql[token.start..token.end];
-        let mut error = PlanError::syntax(format!("syntax error at or near \"{near}\""));
+        let mut error = SqlError::syntax(format!("syntax error at or near \"{near}\""));
         if let Tok::Word(word) = &token.tok {
             error.hint = crate::lexer::invisible_character(word).map(str::to_owned);
         }
@@ -119,8 +120,8 @@ impl<'a> Parser<'a> {
         sqlstate: &'static str,
         message: impl Into<String>,
         pos: Pos,
-    ) -> PlanError {
-        PlanError::new(sqlstate, message).at(self.positions.of(self.base + pos as usize))
+    ) -> SqlError {
+        SqlError::new(sqlstate, message).at(self.positions.of(self.base + pos as usize))
     }
 
     // ---- symbols ----
@@ -375,7 +376,7 @@ impl<'a> Parser<'a> {
 }
 
 /// PostgreSQL's answer to text that nests too deep.
-pub(crate) fn too_deep() -> PlanError {
-    PlanError::new("54001", "stack depth limit exceeded")
-        .hint("Simplify the statement: its expressions or queries nest too deep.")
+pub(crate) fn too_deep() -> SqlError {
+    SqlError::new("54001", "stack depth limit exceeded")
+        .with_hint("Simplify the statement: its expressions or queries nest too deep.")
 }

@@ -55,9 +55,7 @@ impl Parser<'_> {
                 path.push(Indirection::Subscript(self.subscript()?));
             } else if self.accept(&Tok::Dot) {
                 if self.at_op("*") {
-                    return Err(crate::error::PlanError::unsupported(
-                        "row expansion via \"*\" here",
-                    ));
+                    return Err(sql_error::SqlError::unsupported("row expansion via \"*\" here"));
                 }
                 path.push(Indirection::Field(self.label()?));
             } else {
@@ -79,7 +77,7 @@ impl Parser<'_> {
             let columns = self.parenthesised(|p| {
                 let columns = p.exprs()?;
                 if p.accept_name().is_some() {
-                    return Err(crate::error::PlanError::unsupported(
+                    return Err(sql_error::SqlError::unsupported(
                         "an operator class in ON CONFLICT",
                     ));
                 }
@@ -139,7 +137,7 @@ impl Parser<'_> {
                 if clause.aliases[version].replace(name).is_some() {
                     let word = ["OLD", "NEW"][version];
                     let message = format!("{word} cannot be specified multiple times");
-                    return Err(crate::error::PlanError::syntax(message));
+                    return Err(sql_error::SqlError::syntax(message));
                 }
             }
         }

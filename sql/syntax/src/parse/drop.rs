@@ -2,9 +2,10 @@
 
 use super::cursor::Parser;
 use crate::ast::{ObjectName, Stmt};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::options::ObjectKind;
+use sql_error::SqlError;
 
 impl Parser<'_> {
     pub(super) fn drop(&mut self) -> Result<Stmt> {
@@ -73,13 +74,10 @@ impl Parser<'_> {
         let cascade = self.cascade();
         if concurrently && names.len() > 1 {
             let message = "DROP INDEX CONCURRENTLY does not support dropping multiple objects";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         }
         if concurrently && cascade {
-            return Err(PlanError::new(
-                "0A000",
-                "DROP INDEX CONCURRENTLY does not support CASCADE",
-            ));
+            return Err(SqlError::new("0A000", "DROP INDEX CONCURRENTLY does not support CASCADE"));
         }
         Ok(Stmt::Drop { kind, names, if_exists, cascade, concurrently })
     }

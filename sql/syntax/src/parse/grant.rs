@@ -2,9 +2,10 @@
 
 use super::cursor::Parser;
 use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, RoutineClass, Stmt};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{MembershipOptions, SecurableKind};
+use sql_error::SqlError;
 
 /// In the singular and in the plural.
 const ROUTINES: [(&str, &str, RoutineClass); 3] = [
@@ -48,7 +49,7 @@ impl Parser<'_> {
         let grantor = self.granted_by()?;
         let cascade = self.cascade();
         if privileges.iter().any(|item| !item.columns.is_empty()) {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "0LP01",
                 "column names cannot be included in GRANT/REVOKE ROLE",
             ));

@@ -2,8 +2,9 @@
 
 use super::cursor::Parser;
 use crate::ast::{Merge, MergeAction, MergeClause, MergeMatch, TableRef, With};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
+use sql_error::SqlError;
 
 const CLAUSES_MAX: usize = 1000;
 
@@ -20,7 +21,7 @@ impl Parser<'_> {
         while self.at_word("when") {
             if clauses.len() == CLAUSES_MAX {
                 let message = format!("MERGE can have at most {CLAUSES_MAX} WHEN clauses");
-                return Err(PlanError::new("54000", message));
+                return Err(SqlError::new("54000", message));
             }
             clauses.push(self.merge_clause()?);
         }

@@ -106,7 +106,7 @@ pub fn parse_one(sql: &str, rules: TableOptionRules) -> Result<Statement> {
             ignored: Vec::new(),
         }),
         1 => Ok(statements.remove(0)),
-        _ => Err(crate::error::PlanError::syntax(
+        _ => Err(sql_error::SqlError::syntax(
             "cannot insert multiple commands into a prepared statement",
         )),
     }

@@ -5,9 +5,10 @@ use crate::ast::{
     AlterRoutineAction, AttributeValue, CreateCastStmt, CreateOperatorStmt, Ident, ObjectName,
     ParameterClause, RoutineClass, RoutineRef, RoutineStmt, Stmt, TypeName, TypeRef,
 };
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::CastContext;
+use sql_error::SqlError;
 
 impl Parser<'_> {
     pub(super) fn create_operator(&mut self) -> Result<Stmt> {
@@ -78,7 +79,7 @@ impl Parser<'_> {
             let left = if p.accept_word("none") { None } else { Some(p.type_name()?) };
             p.expect(&Tok::Comma)?;
             if p.at_word("none") {
-                return Err(PlanError::syntax("postfix operators are not supported"));
+                return Err(SqlError::syntax("postfix operators are not supported"));
             }
             Ok(left.into_iter().chain([p.type_name()?]).map(parameter).collect::<Vec<_>>())
         })?;
@@ -109,7 +110,7 @@ impl Parser<'_> {
     pub(super) fn refuse_operator_class(&self, verb: &str) -> Result<()> {
         match ["class", "family"].into_iter().find(|word| self.at_word(word)) {
             Some(word) if self.peek_at(1) != &Tok::Dot => {
-                Err(PlanError::unsupported(format!("{verb} OPERATOR {}", word.to_uppercase())))
+                Err(SqlError::unsupported(format!("{verb} OPERATOR {}", word.to_uppercase())))
             }
             _ => Ok(()),
         }

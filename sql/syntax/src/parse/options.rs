@@ -2,9 +2,10 @@
 //! accepted; the client is warned of each one that asks for something that does not happen.
 
 use super::cursor::Parser;
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::CheckOption;
+use sql_error::SqlError;
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
 const INDEX_PARAMETERS: [&str; 11] = [
@@ -68,9 +69,7 @@ impl Parser<'_> {
     pub(super) fn table_access_method(&mut self) -> Result<()> {
         match self.name()?.name.as_str() {
             "heap" | "shanghai" => Ok(()),
-            name => {
-                Err(PlanError::new("42704", format!("access method \"{name}\" does not exist")))
-            }
+            name => Err(SqlError::new("42704", format!("access method \"{name}\" does not exist"))),
         }
     }
 
@@ -154,7 +153,7 @@ impl Parser<'_> {
         {
             None => Ok(options),
             Some((name, _)) => {
-                Err(PlanError::new("22023", format!("unrecognized parameter \"{name}\"")))
+                Err(SqlError::new("22023", format!("unrecognized parameter \"{name}\"")))
             }
         }
     }
@@ -170,13 +169,13 @@ pub fn set_view_option(
         let mut all = [CheckOption::Local, CheckOption::Cascaded].into_iter();
         let message = format!("invalid value for enum option \"{name}\": {value}");
         all.find(|option| value.eq_ignore_ascii_case(option.name()))
-            .ok_or_else(|| PlanError::new("22023", message))
+            .ok_or_else(|| SqlError::new("22023", message))
     };
     match name {
         "security_barrier" => options.security_barrier = !value.is_none_or(is_off),
         "security_invoker" => options.security_invoker = !value.is_none_or(is_off),
         "check_option" => options.check_option = value.map(check_option).transpose()?,
-        _ => return Err(PlanError::new("22023", format!("unrecognized parameter \"{name}\""))),
+        _ => return Err(SqlError::new("22023", format!("unrecognized parameter \"{name}\""))),
     }
     Ok(())
 }

@@ -2,9 +2,10 @@
 
 use super::cursor::Parser;
 use crate::ast::{AlterTableAction, Expr, ExprKind, Ident, IndexElement, TableElement};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{PartitionBound, PartitionStrategy, RangeValue};
+use sql_error::SqlError;
 
 impl Parser<'_> {
     /// PARTITION BY, if it comes next.
@@ -20,7 +21,7 @@ impl Parser<'_> {
             .into_iter()
             .find(|own| name.eq_ignore_ascii_case(own.name()));
         let strategy = strategy.ok_or_else(|| {
-            PlanError::new("22023", format!("unrecognized partitioning strategy \"{name}\""))
+            SqlError::new("22023", format!("unrecognized partitioning strategy \"{name}\""))
         })?;
         Ok(Some((strategy, self.parenthesised(|p| p.list(Self::unordered_element))?)))
     }
@@ -114,7 +115,7 @@ impl Parser<'_> {
             }
         }
         let missing =
-            |name| PlanError::syntax(format!("{name} for hash partition must be specified"));
+            |name| SqlError::syntax(format!("{name} for hash partition must be specified"));
         Ok(PartitionBound::Hash {
             modulus: modulus.ok_or_else(|| missing("modulus"))?,
             remainder: remainder.ok_or_else(|| missing("remainder"))?,

@@ -60,7 +60,7 @@ impl Parser<'_> {
                 if self.peek() == &Tok::Comma {
                     let error =
                         self.error_at("42601", "LIMIT #,# syntax is not supported", self.pos());
-                    return Err(error.hint("Use separate LIMIT and OFFSET clauses."));
+                    return Err(error.with_hint("Use separate LIMIT and OFFSET clauses."));
                 }
             } else if self.at_word("offset") && query.offset.is_none() {
                 self.advance();
@@ -390,7 +390,7 @@ impl Parser<'_> {
                 self.advance();
                 Ok(Some((text, pos)))
             }
-            Tok::Param(_) | Tok::LParen => Err(crate::error::PlanError::unsupported(
+            Tok::Param(_) | Tok::LParen => Err(sql_error::SqlError::unsupported(
                 "AS OF SYSTEM TIME with anything but a constant",
             )),
             _ => Err(self.unexpected()),

@@ -6,10 +6,11 @@ use crate::ast::{
     ExprKind, ObjectName, ParameterClause, Pos, RoutineClass, RoutineRef, RoutineStmt, Stmt,
     TypeRef,
 };
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::options::RoutineOption;
 use crate::schema::{Parallel, ParameterMode, Volatility};
+use sql_error::SqlError;
 use std::mem::discriminant;
 
 /// The options that consist of keywords.
@@ -115,7 +116,7 @@ impl Parser<'_> {
                 return Err(self.redundant(pos));
             }
             if matches!(self.peek(), Tok::Semicolon | Tok::End) {
-                let body = body.ok_or_else(|| PlanError::syntax("no inline code specified"))?;
+                let body = body.ok_or_else(|| SqlError::syntax("no inline code specified"))?;
                 return Ok(Stmt::Do { language, body });
             }
         }
@@ -199,7 +200,7 @@ impl Parser<'_> {
             };
             p.refuse(&["order", "by"], "a user-defined ordered-set aggregate")?;
             if parameters.iter().any(|own| own.mode.is_some_and(ParameterMode::is_output)) {
-                return Err(PlanError::new("0A000", "aggregates cannot have output arguments"));
+                return Err(SqlError::new("0A000", "aggregates cannot have output arguments"));
             }
             Ok(parameters)
         })
@@ -256,7 +257,7 @@ impl Parser<'_> {
             return Ok(());
         }
         if stmt.parameters.iter().any(|own| own.mode.is_some_and(ParameterMode::is_output)) {
-            return Err(PlanError::syntax(
+            return Err(SqlError::syntax(
                 "OUT and INOUT arguments aren't allowed in TABLE functions",
             ));
         }
@@ -333,7 +334,7 @@ impl Parser<'_> {
 
     fn positive_number(&mut self, option: &str) -> Result<f32> {
         let number = self.signed_number()?.parse().ok().filter(|number| *number > 0.0);
-        number.ok_or_else(|| PlanError::new("22023", format!("{option} must be positive")))
+        number.ok_or_else(|| SqlError::new("22023", format!("{option} must be positive")))
     }
 
     pub(super) fn signed_number(&mut self) -> Result<String> {
@@ -359,7 +360,7 @@ impl Parser<'_> {
         }))
     }
 
-    fn redundant(&self, pos: Pos) -> PlanError {
+    fn redundant(&self, pos: Pos) -> SqlError {
         self.error_at("42601", "conflicting or redundant options", pos)
     }
 }
@@ -369,6 +370,6 @@ pub fn parallel_named(word: &str) -> Result<Parallel> {
         "safe" => Ok(Parallel::Safe),
         "restricted" => Ok(Parallel::Restricted),
         "unsafe" => Ok(Parallel::Unsafe),
-        _ => Err(PlanError::syntax("parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE")),
+        _ => Err(SqlError::syntax("parameter \"parallel\" must be SAFE, RESTRICTED, or UNSAFE")),
     }
 }

@@ -196,7 +196,7 @@ impl Parser<'_> {
         }
         let name = self.setting_name()?;
         if self.at_words(&["from", "current"]) {
-            return Err(crate::error::PlanError::unsupported("SET ... FROM CURRENT"));
+            return Err(sql_error::SqlError::unsupported("SET ... FROM CURRENT"));
         }
         if !self.accept_op("=") {
             self.expect_word("to")?;

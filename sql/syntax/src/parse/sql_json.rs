@@ -11,7 +11,7 @@ use crate::ast::{
 };
 use crate::error::Result;
 use crate::lexer::Tok;
-use expr::sql_json::{Behavior, ItemType, PathFunction, Wrapper};
+use datum::json_options::{Behavior, ItemType, PathFunction, Wrapper};
 
 /// The deepest nesting of NESTED PATH. Everything that reads the columns recurses.
 const NESTED_PATHS_MAX: usize = 64;
@@ -189,7 +189,7 @@ impl Parser<'_> {
             "utf8" => Ok(JsonFormat::Utf8),
             "utf16" | "utf32" => Err(self
                 .error_at("0A000", "unsupported JSON encoding", pos)
-                .hint("Only UTF8 JSON encoding is supported.")),
+                .with_hint("Only UTF8 JSON encoding is supported.")),
             _ => Err(self.error_at("22023", format!("unrecognized JSON encoding: {name}"), pos)),
         }
     }

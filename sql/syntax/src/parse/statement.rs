@@ -85,11 +85,7 @@ impl Parser<'_> {
 
     /// Fails with 0A000 if a clause that Shanghai lacks starts with `words` here.
     pub(super) fn refuse(&self, words: &[&str], feature: &str) -> Result<()> {
-        if self.at_words(words) {
-            Err(crate::error::PlanError::unsupported(feature))
-        } else {
-            Ok(())
-        }
+        if self.at_words(words) { Err(sql_error::SqlError::unsupported(feature)) } else { Ok(()) }
     }
 
     /// `USER MAPPING`, as opposed to a role named `mapping`.

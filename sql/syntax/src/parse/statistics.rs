@@ -2,8 +2,9 @@
 
 use super::cursor::Parser;
 use crate::ast::{CreateStatisticsStmt, StatisticsAction, StatisticsStmt, Stmt};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
+use sql_error::SqlError;
 
 impl Parser<'_> {
     pub(super) fn create_statistics(&mut self) -> Result<Stmt> {
@@ -29,7 +30,7 @@ impl Parser<'_> {
         let joins = ["join", "inner", "left", "right", "full", "cross", "natural"];
         if self.peek() == &Tok::Comma || self.at_one_of(&joins) {
             let message = "only a single relation is allowed in CREATE STATISTICS";
-            return Err(PlanError::new("0A000", message));
+            return Err(SqlError::new("0A000", message));
         }
         let Some(columns) = keys.into_iter().collect() else {
             self.ignore(

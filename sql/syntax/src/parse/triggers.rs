@@ -5,18 +5,19 @@ use crate::ast::{
     AlterTableAction, ConstraintClause, ConstraintClauseKind, Ident, NameOnTable, ObjectName,
     PolicyAction, PolicyClauses, Stmt, StoredText, TriggerAction, TriggerClauses,
 };
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{
     PolicyCommand, TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming,
 };
+use sql_error::SqlError;
 
 impl Parser<'_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<Stmt> {
         let is_constraint = self.accept_word("constraint");
         self.expect_word("trigger")?;
         if is_constraint && or_replace {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "0A000",
                 "CREATE OR REPLACE CONSTRAINT TRIGGER is not supported",
             ));
@@ -186,13 +187,13 @@ impl Parser<'_> {
         let ConstraintClause { deferrable, initially_deferred, not_valid, enforced, .. } =
             self.constraint_attributes(None, kind)?;
         if enforced == Some(false) {
-            return Err(PlanError::new(
+            return Err(SqlError::new(
                 "0A000",
                 "TRIGGER constraints cannot be marked NOT ENFORCED",
             ));
         }
         if not_valid {
-            return Err(PlanError::new("0A000", "TRIGGER constraints cannot be marked NOT VALID"));
+            return Err(SqlError::new("0A000", "TRIGGER constraints cannot be marked NOT VALID"));
         }
         self.expect_words(&["for", "each", "row"])?;
         Ok((TriggerConstraint { deferrable, initially_deferred, ..Default::default() }, from))
@@ -211,7 +212,7 @@ impl Parser<'_> {
             if names[at].replace(self.name()?.name).is_some() {
                 let message =
                     format!("{} TABLE cannot be specified multiple times", ["OLD", "NEW"][at]);
-                return Err(PlanError::new("42P17", message));
+                return Err(SqlError::new("42P17", message));
             }
         }
         if names == [None, None] { Err(self.unexpected()) } else { Ok(names) }
@@ -240,7 +241,7 @@ impl Parser<'_> {
         }
         let error =
             self.error_at("42601", format!("unrecognized row security option \"{name}\""), pos);
-        Err(error.hint("Use PERMISSIVE or RESTRICTIVE."))
+        Err(error.with_hint("Use PERMISSIVE or RESTRICTIVE."))
     }
 
     fn policy_clauses(&mut self) -> Result<Box<PolicyClauses>> {

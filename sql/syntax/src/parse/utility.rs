@@ -223,7 +223,7 @@ impl Parser<'_> {
         Ok(Stmt::Analyze { tables, verbose })
     }
 
-    fn unknown_option(&self, statement: &str, name: &Ident) -> crate::error::PlanError {
+    fn unknown_option(&self, statement: &str, name: &Ident) -> sql_error::SqlError {
         self.error_at(
             "42601",
             format!("unrecognized {statement} option \"{}\"", name.name),

@@ -3,8 +3,9 @@
 use super::cursor::Parser;
 use super::expr::node;
 use crate::ast::{Expr, ExprKind, Ident, Pos};
-use crate::error::{PlanError, Result};
+use crate::error::Result;
 use crate::lexer::Tok;
+use sql_error::SqlError;
 use std::collections::HashSet;
 
 impl Parser<'_> {
@@ -72,7 +73,7 @@ impl Parser<'_> {
             // PostgreSQL escapes these only without AS, which stored text always has.
             if name.name.contains(':') || name.name.to_ascii_lowercase().starts_with("xml") {
                 let feature = format!("the column \"{}\" as an XML {what} without AS", name.name);
-                return Err(PlanError::unsupported(feature));
+                return Err(SqlError::unsupported(feature));
             }
             Ok((name, value))
         })
@@ -105,7 +106,7 @@ impl Parser<'_> {
         self.expect_word("as")?;
         let (at, ty) = (self.pos(), self.type_name()?);
         if self.at_word("indent") {
-            return Err(PlanError::unsupported("XMLSERIALIZE with INDENT"));
+            return Err(SqlError::unsupported("XMLSERIALIZE with INDENT"));
         }
         self.accept_words(&["no", "indent"]);
         let typed = node(ExprKind::Cast(Box::new(node(ExprKind::Null, at)), ty), at);

@@ -27,7 +27,8 @@ use arrow::datatypes::{
 use catalog::rows::{RowView, Slot};
 use datum::{Datum, SqlType, codec};
 use executor::table_code::TableCode;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// The Arrow type that carries a SQL type.

@@ -16,7 +16,7 @@ use arrow::array::{Array, ArrayRef, MutableArrayData, make_array};
 use catalog::rows::RowView;
 use core_domain::{PackedRows, Span};
 use executor::table_code::TableCode;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 
 /// A delta is due for folding once it has one in so many rows of a full segment, or so many bytes.
 const DUE_SHARE: usize = 256;

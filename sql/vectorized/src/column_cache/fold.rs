@@ -18,8 +18,8 @@ use catalog::rows::RowView;
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, PackedRows, Span};
 use executor::table_code::TableCode;
-use sql_base::SqlResult;
 use sql_base::memory::batch_bytes_max;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// A segment may exceed its size by one part in so many before it is split.

@@ -6,8 +6,9 @@ use core_domain::{KvCommitted, PackedRows, RangeVersion, ScanOptions, Span, Time
 use executor::execution::ExecContext;
 use executor::profile::ReadCounts;
 use executor::table_code::TableCode;
+use sql_base::cpu;
 use sql_base::memory::batch_bytes_max;
-use sql_base::{SqlResult, cpu};
+use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -25,7 +25,7 @@ use executor::execution::{Batch, ColumnRead, ColumnScan, ExecContext, QueryConte
 use executor::profile::ReadCounts;
 use expr::work::STEP;
 use sql_base::memory::batch_bytes_max;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use core_domain::limits::Limit;
 use core_domain::{PackedRows, RangeVersion, Span, Timestamp};
 use executor::table_code::TableCode;
 use sql_base::memory::batch_bytes_max;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 

@@ -14,7 +14,8 @@ use core_domain::Span;
 use executor::stored_filter::StoredFilter;
 use executor::table_code::TableCode;
 use expr::{EvalContext, Expr};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A runtime filter that has dropped less than a quarter of a segment's rows is left out for so many segments.

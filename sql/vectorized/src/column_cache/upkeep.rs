@@ -25,7 +25,7 @@ use core_domain::{
 };
 use executor::profile::ReadCounts;
 use executor::table_code::TableCode;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

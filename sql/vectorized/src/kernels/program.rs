@@ -10,7 +10,7 @@ use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
 use parking_lot::Mutex;
 use sql_base::memory::Computed;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Larger expressions run row by row: compiling takes time with the square of their depth.

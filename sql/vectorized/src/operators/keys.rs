@@ -7,7 +7,7 @@ use arrow::datatypes::{DataType, Float32Type, Float64Type, Int64Type};
 use datum::{ColumnType, Datum, SqlType};
 use executor::rows::sort_key;
 use executor::stored_filter::unpadded;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// Numerics with more digits may not fit 64 bits.

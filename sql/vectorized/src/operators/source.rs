@@ -19,8 +19,9 @@ use executor::execution::{Demand, Input, QueryContext, readers_max};
 use executor::hits::Hit;
 use executor::rows::{Reader, Use};
 use futures::{StreamExt, stream};
+use sql_base::Row;
 use sql_base::memory::{batch_bytes_max, row_bytes};
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 
 use plan::Field;
 use plan::physical::{JoinMethod, JoinType, Node, Op, Read};

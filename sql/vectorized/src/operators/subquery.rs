@@ -16,7 +16,8 @@ use expr::Expr;
 use futures::{StreamExt, TryStreamExt};
 use plan::keys::key_column;
 use plan::physical::{Apply, Node};
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 

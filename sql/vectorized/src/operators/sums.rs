@@ -11,7 +11,7 @@ use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, Numeric, SqlType};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 pub(super) trait Sum: Default + Send + Sync + 'static {

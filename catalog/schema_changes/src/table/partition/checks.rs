@@ -3,7 +3,8 @@
 use catalog::collation::column_collation;
 use catalog::snapshot::partitions::PartitionMap;
 use catalog::temporary::is_temporary;
-use catalog::{Catalog, CatalogError, ColumnDescriptor, Result, TableDescriptor};
+use catalog::{Catalog, ColumnDescriptor, Result, TableDescriptor};
+use sql_error::SqlError;
 use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 /// Levels of partitions below one table. Changes and plans descend by recursion.
@@ -13,7 +14,7 @@ pub(super) fn expect_partitioned(table: &TableDescriptor) -> Result<()> {
     match table.is_partitioned() {
         true => Ok(()),
         false => {
-            Err(CatalogError::new("42P17", format!("table \"{}\" is not partitioned", table.name)))
+            Err(SqlError::new("42P17", format!("table \"{}\" is not partitioned", table.name)))
         }
     }
 }
@@ -24,7 +25,7 @@ pub(super) fn check_table(
     table: &TableDescriptor,
 ) -> Result<()> {
     let (name, above) = (&table.name, &parent.name);
-    let refuse = |sqlstate, message: String| Err(CatalogError::new(sqlstate, message));
+    let refuse = |sqlstate, message: String| Err(SqlError::new(sqlstate, message));
     if table.materialized.is_some() {
         return refuse("42809", format!("\"{name}\" is not a table"));
     }
@@ -38,7 +39,7 @@ pub(super) fn check_table(
     let tree = catalog.partition_tree(table.oid);
     if tree.iter().any(|own| own.oid == parent.oid) {
         let detail = format!("\"{above}\" is already a child of \"{name}\".");
-        return Err(CatalogError::new("42P07", "circular inheritance not allowed").detail(detail));
+        return Err(SqlError::new("42P07", "circular inheritance not allowed").with_detail(detail));
     }
     let levels_below = tree.last().map_or(0, |deepest| catalog.ancestors(deepest.oid).count());
     if catalog.ancestors(parent.oid).count() + levels_below >= LEVELS_MAX {
@@ -87,7 +88,7 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
         None => format!("child table is missing column \"{name}\""),
         Some(own) if own.ty != wanted.ty => differs("type"),
         Some(own) if collation(own) != collation(wanted) => {
-            return Err(CatalogError::new("42P21", differs("collation")));
+            return Err(SqlError::new("42P21", differs("collation")));
         }
         Some(own) if wanted.not_null && !own.not_null => must("be marked NOT NULL"),
         Some(own) => match (&wanted.generated, &own.generated) {
@@ -101,7 +102,7 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
             _ => return Ok(()),
         },
     };
-    Err(CatalogError::new("42804", message))
+    Err(SqlError::new("42804", message))
 }
 
 /// An existing table must already have its parent's checks.
@@ -113,13 +114,13 @@ pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescripto
                 let message = format!(
                     "constraint \"{name}\" conflicts with non-inherited constraint on child table \"{child}\""
                 );
-                return Err(CatalogError::new("42P17", message));
+                return Err(SqlError::new("42P17", message));
             }
             Some((_, own)) if own.sql == wanted.sql && own.not_enforced && !wanted.not_enforced => {
                 let message = format!(
                     "constraint \"{name}\" conflicts with NOT ENFORCED constraint on child table \"{child}\""
                 );
-                return Err(CatalogError::new("42P17", message));
+                return Err(SqlError::new("42P17", message));
             }
             Some((_, own)) if own.sql == wanted.sql => continue,
             Some(_) => format!(
@@ -127,7 +128,7 @@ pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescripto
             ),
             None => format!("child table is missing constraint \"{name}\""),
         };
-        return Err(CatalogError::new("42804", message));
+        return Err(SqlError::new("42804", message));
     }
     Ok(())
 }
@@ -142,7 +143,7 @@ pub(super) fn check_bound(
     let map = catalog.partition_map(parent.oid)?;
     match (map.strategy, bound) {
         (PartitionStrategy::Hash, PartitionBound::Default) => {
-            return Err(CatalogError::new(
+            return Err(SqlError::new(
                 "42P16",
                 "a hash-partitioned table may not have a default partition",
             ));
@@ -156,13 +157,13 @@ pub(super) fn check_bound(
             check_range_end(&map, to, "TO")?;
             if map.compare_bounds(from, to).is_ge() {
                 let message = format!("empty range bound specified for partition \"{name}\"");
-                return Err(CatalogError::new("42P17", message));
+                return Err(SqlError::new("42P17", message));
             }
         }
         (strategy, _) => {
             let message =
                 format!("invalid bound specification for a {} partition", strategy.name());
-            return Err(CatalogError::new("42P16", message));
+            return Err(SqlError::new("42P16", message));
         }
     }
     let Some(other) = map.overlapping(bound).and_then(|oid| catalog.table(oid)) else {
@@ -172,7 +173,7 @@ pub(super) fn check_bound(
         PartitionBound::Default => "conflicts with existing default",
         _ => "would overlap",
     };
-    Err(CatalogError::new(
+    Err(SqlError::new(
         "42P17",
         format!("partition \"{name}\" {clash} partition \"{}\"", other.name),
     ))
@@ -189,17 +190,17 @@ fn check_modulus(map: &PartitionMap, modulus: u32, remainder: u32) -> Result<()>
     } else {
         return Ok(());
     };
-    Err(CatalogError::new(sqlstate, message))
+    Err(SqlError::new(sqlstate, message))
 }
 
 fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> Result<()> {
     use RangeValue::{Max, Min, Value};
     if values.len() != map.types().len() {
         let message = format!("{clause} must specify exactly one value per partitioning column");
-        return Err(CatalogError::new("42P16", message));
+        return Err(SqlError::new("42P16", message));
     }
     if values.iter().any(|own| matches!(own, Value(value) if value.is_null())) {
-        return Err(CatalogError::new("42P17", "cannot specify NULL in range bound"));
+        return Err(SqlError::new("42P17", "cannot specify NULL in range bound"));
     }
     for pair in values.windows(2) {
         let word = match pair {
@@ -207,7 +208,7 @@ fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> R
             [Max, Value(_) | Min] => "MAXVALUE",
             _ => continue,
         };
-        return Err(CatalogError::new(
+        return Err(SqlError::new(
             "42804",
             format!("every bound following {word} must also be {word}"),
         ));

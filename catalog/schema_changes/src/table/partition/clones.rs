@@ -9,9 +9,9 @@ use catalog::naming::{free_name, joined};
 use catalog::partition::KeySource;
 use catalog::table::ROWS_INDEX;
 use catalog::{
-    CatalogError, ConstraintDescriptor, ConstraintKind, IndexDescriptor, Oid, Result,
-    TableDescriptor,
+    ConstraintDescriptor, ConstraintKind, IndexDescriptor, Oid, Result, TableDescriptor,
 };
+use sql_error::SqlError;
 use std::sync::Arc;
 
 /// ALTER INDEX ... ATTACH PARTITION.
@@ -44,7 +44,7 @@ pub fn attach_partition_index(change: &mut CatalogChange, parent: Oid, index: Oi
     };
     let message =
         format!("cannot attach index \"{}\" as a partition of index \"{}\"", own.name, wanted.name);
-    Err(CatalogError::new(sqlstate, message).detail(detail))
+    Err(SqlError::new(sqlstate, message).with_detail(detail))
 }
 
 /// Call it for each new index, after its constraint is added.
@@ -247,7 +247,7 @@ fn edit_index(
 fn find_index(change: &CatalogChange, oid: Oid) -> Result<(Arc<TableDescriptor>, IndexDescriptor)> {
     let found = change.catalog.index(oid).map(|(table, index)| (table.clone(), index.clone()));
     found.ok_or_else(|| {
-        CatalogError::new(
+        SqlError::new(
             "42809",
             format!("\"{}\" is not an index", describe::relation_name(change, oid)),
         )
@@ -299,7 +299,7 @@ fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<
             let detail = format!(
                 "{kind} constraints cannot be used when partition keys include expressions."
             );
-            return Err(CatalogError::new("0A000", message).detail(detail));
+            return Err(SqlError::new("0A000", message).with_detail(detail));
         };
         if index.columns.iter().all(|key| key.column != id) {
             let message =
@@ -308,7 +308,7 @@ fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<
             let detail = format!(
                 "{kind} constraint on table \"{name}\" lacks column \"{column}\" which is part of the partition key."
             );
-            return Err(CatalogError::new("0A000", message).detail(detail));
+            return Err(SqlError::new("0A000", message).with_detail(detail));
         }
     }
     Ok(())

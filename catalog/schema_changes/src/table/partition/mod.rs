@@ -16,9 +16,8 @@ use crate::{
 use catalog::collation::column_collation;
 use catalog::index_checks::check_indexable;
 use catalog::partition::{HashVersion, KeyPart, KeySource, PartitionKey, PartitionOf};
-use catalog::{
-    CatalogError, ColumnId, ConstraintDescriptor, IndexExpression, Oid, Result, TableDescriptor,
-};
+use catalog::{ColumnId, ConstraintDescriptor, IndexExpression, Oid, Result, TableDescriptor};
+use sql_error::SqlError;
 use syntax::schema::{PartitionBound, PartitionStrategy};
 
 const KEY_PARTS_MAX: usize = 32;
@@ -48,7 +47,7 @@ pub fn detach_partition(change: &mut CatalogChange, parent: Oid, table: Oid) -> 
     if change.catalog.table(table).and_then(|own| own.parent()) != Some(parent) {
         let (name, above) = (describe::relation_name(change, table), &above.name);
         let message = format!("relation \"{name}\" is not a partition of relation \"{above}\"");
-        return Err(CatalogError::new("42P01", message));
+        return Err(SqlError::new("42P01", message));
     }
     trigger::drop_trigger_clones(change, table, |_| true)?;
     objects::touch_relatives(change, table);
@@ -73,11 +72,11 @@ pub(super) fn set_partition_key(
 ) -> Result<()> {
     if new.parts.len() > KEY_PARTS_MAX {
         let message = format!("cannot partition using more than {KEY_PARTS_MAX} columns");
-        return Err(CatalogError::new("54011", message));
+        return Err(SqlError::new("54011", message));
     }
     if new.strategy == PartitionStrategy::List && new.parts.len() > 1 {
         let message = "cannot use \"list\" partition strategy with more than one column";
-        return Err(CatalogError::new("42P17", message));
+        return Err(SqlError::new("42P17", message));
     }
     let mut table = change.edit_table(table)?;
     let parts: Vec<KeyPart> =
@@ -96,7 +95,7 @@ fn key_part(
     new: &NewIndexColumn,
 ) -> Result<KeyPart> {
     if new.operator_class.is_some() {
-        return Err(CatalogError::unsupported("an operator class in a partition key"));
+        return Err(SqlError::unsupported("an operator class in a partition key"));
     }
     let name = new.name.clone();
     let (source, of_column) = match (new.expression.clone(), table.column_named(&name)) {
@@ -107,7 +106,7 @@ fn key_part(
         (None, Some((_, column))) => (KeySource::Column(column.id), column.collation),
         (None, None) => {
             let message = format!("column \"{name}\" named in partition key does not exist");
-            return Err(CatalogError::new("42703", message));
+            return Err(SqlError::new("42703", message));
         }
     };
     let collation = new.collation.filter(|(_, is_declared)| *is_declared).map(|(oid, _)| oid);
@@ -115,8 +114,8 @@ fn key_part(
     let mut columns = part.columns().iter().filter_map(|id| table.column(*id));
     if let Some(column) = columns.find(|column| column.generated.is_some()) {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
-        return Err(CatalogError::new("42P17", "cannot use generated column in partition key")
-            .detail(detail));
+        return Err(SqlError::new("42P17", "cannot use generated column in partition key")
+            .with_detail(detail));
     }
     check_indexable(part.ty(table))?;
     let in_force =
@@ -218,7 +217,7 @@ pub(super) fn refuse_only(
     message: impl Into<String>,
 ) -> Result<()> {
     match change.is_only && change.catalog.partitions_of(table).next().is_some() {
-        true => Err(CatalogError::new("42P16", message)),
+        true => Err(SqlError::new("42P16", message)),
         false => Ok(()),
     }
 }
@@ -230,7 +229,7 @@ pub(super) fn refuse_inherited(
     message: impl Into<String>,
 ) -> Result<()> {
     match parent.is_some() && !change.is_recursing {
-        true => Err(CatalogError::new("42P16", message)),
+        true => Err(SqlError::new("42P16", message)),
         false => Ok(()),
     }
 }
@@ -252,7 +251,7 @@ pub(super) fn refuse_partition_column(
         "cannot {verb} column \"{name}\" because it is part of the partition key of relation \"{}\"",
         keyed.name
     );
-    Err(CatalogError::new("42P16", message))
+    Err(SqlError::new("42P16", message))
 }
 
 pub(super) fn partition_oids(change: &CatalogChange, table: Oid) -> Vec<Oid> {

@@ -18,9 +18,10 @@ use expr::{BoundFunction, Expr, ResolvedCall};
 use plan::{
     ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource, one_row,
 };
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, JsonKind, Pos, TableAlias};
-use syntax::{PlanError, Result};
 
 /// A column that a function yields.
 struct Output {
@@ -155,7 +156,7 @@ fn table_function(
     if let Some(json) = json_form(binder, call)? {
         // Its stored form would be read as a subquery in FROM.
         if matches!(json.kind, JsonKind::ArrayOfQuery) {
-            return Err(PlanError::unsupported("JSON_ARRAY of a query as an item of FROM"));
+            return Err(SqlError::unsupported("JSON_ARRAY of a query as an item of FROM"));
         }
         let expr = typed_expr(binder, ast)?;
         return match definitions {
@@ -199,10 +200,10 @@ fn table_function(
     let set = if set.needs_column_list() {
         if definitions.is_empty() {
             let message = "a column definition list is required for functions returning \"record\"";
-            return Err(PlanError::new("42601", message).at(at));
+            return Err(SqlError::new("42601", message).at(at));
         }
         if function == "unnest" {
-            return Err(PlanError::unsupported("a column definition list for unnest").at(at));
+            return Err(SqlError::unsupported("a column definition list for unnest").at(at));
         }
         set.with_columns(defined_columns(binder, definitions)?)
     } else {
@@ -242,7 +243,7 @@ fn record_source(
             Arc::make_mut(func).set_columns(columns)
         }
         _ => {
-            return Err(PlanError::unsupported("a column definition list for this function")
+            return Err(SqlError::unsupported("a column definition list for this function")
                 .at(binder.at(pos)));
         }
     }

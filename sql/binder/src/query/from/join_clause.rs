@@ -36,9 +36,9 @@ pub(super) fn join_item(
     let (mut right, lateral) = beside(binder, &left.scope, right)?;
     if lateral && matches!(kind, JoinType::Right | JoinType::Full) {
         let message = "invalid reference to FROM-clause entry";
-        return Err(binder
-            .error("42P10", message, pos)
-            .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."));
+        return Err(binder.error("42P10", message, pos).with_detail(
+            "The combining JOIN type must be INNER or LEFT for a LATERAL reference.",
+        ));
     }
     check_aliases(&left.scope, &right.scope)?;
     if matches!(kind, JoinType::Right | JoinType::Full) {

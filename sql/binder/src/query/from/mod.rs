@@ -28,10 +28,11 @@ use function::bind_function;
 use join_clause::join_item;
 use plan::{ApplyKind, Collation, Field, JoinKind, Rel, RelNode, Sample, VirtualTableRef, one_row};
 use record_fields::name_record_fields;
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{FromItem, Ident, ObjectName, Pos, Query, SampleClause, TableAlias};
 use syntax::schema::PolicyCommand;
-use syntax::{PlanError, Result};
 use system_columns::ScanUse;
 
 /// Tables that one FROM clause may join. Planning takes time with the cube of their number, and no
@@ -121,7 +122,7 @@ fn beside(binder: &mut Binder<'_>, left: &Scope, item: &FromItem) -> Result<(Sou
 pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
     if left.tables.len() + right.tables.len() > TABLES_MAX {
         let message = format!("a FROM clause joins more than {TABLES_MAX} tables");
-        return Err(PlanError::new("54000", message));
+        return Err(SqlError::new("54000", message));
     }
     syntax::limits::check_join_columns(left.columns.len() + right.columns.len())?;
     let clash = right.tables.iter().find(|r| {
@@ -133,7 +134,7 @@ pub(super) fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
         None => Ok(()),
         Some(table) => {
             let message = format!("table name \"{}\" specified more than once", table.alias);
-            Err(PlanError::new("42712", message))
+            Err(SqlError::new("42712", message))
         }
     }
 }
@@ -249,12 +250,12 @@ pub(crate) fn readable(
     restricted(binder, scan, [condition])
 }
 
-fn missing_relation(binder: &Binder<'_>, name: &ObjectName) -> PlanError {
+fn missing_relation(binder: &Binder<'_>, name: &ObjectName) -> SqlError {
     let error = binder.error("42P01", format!("relation \"{name}\" does not exist"), name.pos());
     let later = name.parts.len() == 1
         && binder.ctes.iter().any(|c| c.name == name.name() && !c.is_visible());
     match later {
-        true => error.detail(format!(
+        true => error.with_detail(format!(
             "There is a WITH item named \"{name}\", but it cannot be referenced from this part of the query."
         )),
         false => error,
@@ -297,7 +298,7 @@ pub(super) fn bind_view(
 ) -> Result<Source> {
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let syntax::ast::Stmt::Query(query) = &*statement.ast else {
-        return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        return Err(SqlError::new("XX000", format!("view \"{}\" is not a query", view.name)));
     };
     binder.resolver.grow(2 * plan::NODES_PER_OPERATOR + view.definition.len() / 4)?;
     let called = alias.map_or(name.name(), |alias| alias.name.name.as_str());
@@ -333,7 +334,7 @@ fn sequence_row(
     alias: Option<&TableAlias>,
 ) -> Result<Source> {
     if is_locked(binder, alias.map_or(name.name(), |alias| &alias.name.name)) {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42809",
             format!("cannot lock rows in sequence \"{}\"", name.name()),
         ));
@@ -343,7 +344,7 @@ fn sequence_row(
     );
     let statement = syntax::parse_one(&text, catalog::TABLE_OPTIONS)?;
     let syntax::ast::Stmt::Query(query) = &*statement.ast else {
-        return Err(PlanError::new("XX000", "a sequence's row is not a query"));
+        return Err(SqlError::new("XX000", "a sequence's row is not a query"));
     };
     let handed = binder.apart(None, |b| query_in_from(b, query, name.name()))?;
     handed.named(|rel| named_source(binder, rel, name, alias))

@@ -14,9 +14,10 @@ use core_domain::TxnId;
 use datum::{Datum, SqlType};
 use expr::Expr;
 use plan::{Collation, Field, Rel, RelNode};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Ident, ObjectName, TableAlias};
-use syntax::{PlanError, Result};
 
 /// What a statement does with the rows of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -159,7 +160,7 @@ pub(crate) fn system_column(
         "ctid" | "xmin" => format!("system column {column} in this place"),
         _ => format!("system column {column}"),
     };
-    Err(PlanError::unsupported(what).at(binder.at(name.pos)))
+    Err(SqlError::unsupported(what).at(binder.at(name.pos)))
 }
 
 /// The level and the OID of the table that is meant, and the column's position in that level's scope if it has one.

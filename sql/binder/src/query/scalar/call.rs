@@ -26,8 +26,9 @@ use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, Since, SqlType};
 use expr::{CallOptions, Expr, FunctionKind, ResolvedCall, Resolver};
 use plan::{AggregateCall, Collation, SetCall, SortKey};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, ObjectName, OrderItem, Pos};
-use syntax::{PlanError, Result};
 
 /// Functions that are found in the schema `shanghai` too.
 const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
@@ -78,7 +79,7 @@ pub(super) fn call_with_clauses(
                 let message = format!(
                     "OVER specified, but {name} is not a window function nor an aggregate function"
                 );
-                return Err(PlanError::new("42809", message).at(at));
+                return Err(SqlError::new("42809", message).at(at));
             }
             refuse_aggregate_syntax(binder, call, &name, pos)?;
             let Expr::Call { func, .. } = &expr else { return Ok(expr) };
@@ -127,7 +128,7 @@ pub(super) fn call_with_clauses(
             Some(over) => window_call(binder, window, over, pos),
             None => {
                 let message = format!("window function {name} requires an OVER clause");
-                Err(PlanError::new("42809", message).at(at))
+                Err(SqlError::new("42809", message).at(at))
             }
         },
         Bound::Resolved(ResolvedCall::Set(set), _) => {
@@ -253,7 +254,7 @@ pub(crate) fn resolve_call(
             Ok(Bound::Resolved(resolved, None))
         }
         Err(error) => {
-            let mut error = PlanError::from(error).at(at);
+            let mut error = SqlError::from(error).at(at);
             if call.name.parts.len() > 1 && error.sqlstate == "42883" {
                 error.message = error.message.replacen(name, &call.name.to_string(), 1);
             }
@@ -307,7 +308,7 @@ pub(super) fn check_function_schema(binder: &Binder<'_>, call: &Call, pos: Pos) 
             );
             return Err(binder
                 .error("42883", format!("function {} does not exist", call.name), pos)
-                .hint(hint));
+                .with_hint(hint));
         }
         None => {}
     }
@@ -318,7 +319,7 @@ pub(super) fn check_function_schema(binder: &Binder<'_>, call: &Call, pos: Pos) 
         Some(schema) => {
             binder.schema(schema, pos)?;
             if schema == "information_schema" && call.name.name().starts_with("_pg") {
-                return Err(PlanError::unsupported(format!("function {}", call.name)));
+                return Err(SqlError::unsupported(format!("function {}", call.name)));
             }
             let message = format!("function {}() does not exist", call.name);
             Err(binder.error("42883", message, pos))
@@ -448,7 +449,7 @@ fn owning_level(
     }
     let distance = distances.into_iter().min().unwrap_or(0);
     if distance > 0 && has_subquery {
-        return Err(PlanError::unsupported("a subquery in an aggregate of an outer query")
+        return Err(SqlError::unsupported("a subquery in an aggregate of an outer query")
             .at(binder.at(pos)));
     }
     for expr in &mut exprs {
@@ -536,7 +537,7 @@ pub(crate) fn check_sortable(binder: &Binder<'_>, expr: &Expr, pos: Pos) -> Resu
         let message = format!("could not identify an ordering operator for type {}", ty.name());
         return Err(binder
             .error("42883", message, pos)
-            .hint("Use an explicit ordering operator or modify the query."));
+            .with_hint("Use an explicit ordering operator or modify the query."));
     }
     Ok(())
 }
@@ -683,7 +684,7 @@ pub(crate) fn is_syntax_shadowed(binder: &Binder<'_>, call: &Call) -> Result<boo
         let built_in = format!("{}(...)", call.name);
         let admitted =
             routines.iter().try_for_each(|own| binder.name_scope().admit_routine(own, &built_in));
-        admitted.map_err(|error| PlanError::from(error).at(binder.at(call.name.pos())))?;
+        admitted.map_err(|error| SqlError::from(error).at(binder.at(call.name.pos())))?;
     }
     Ok(!routines.is_empty())
 }

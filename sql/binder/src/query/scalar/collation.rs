@@ -15,9 +15,10 @@ use catalog::deparse::Names;
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, Ctype, Expr};
 use plan::{Collation, Field, SortKey, innermost};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
-use syntax::{PlanError, Result};
 
 const USE_COLLATE: &str = "Use the COLLATE clause to set the collation explicitly.";
 
@@ -121,7 +122,7 @@ pub(crate) fn derived_collation(
 ) -> Result<Option<Oid>> {
     match field.collation {
         Collation::Conflict(..) if field.ty.ty.is_collatable() => {
-            Err(PlanError::new("42P22", message()).hint(USE_COLLATE))
+            Err(SqlError::new("42P22", message()).with_hint(USE_COLLATE))
         }
         Collation::Explicit(oid) | Collation::Implicit(oid) => Ok(Some(oid)),
         _ => Ok(None),
@@ -327,7 +328,7 @@ pub(crate) fn refuse_conflict(binder: &Binder<'_>, collation: &Collation, pos: P
     match *collation {
         Collation::Conflict(a, b) if a != b && !is_tolerated(binder, collation) => {
             let hint = "You can choose the collation by applying the COLLATE clause to one or both expressions.";
-            Err(mismatch(binder, "implicit", a, b).hint(hint).at(binder.at(pos)))
+            Err(mismatch(binder, "implicit", a, b).with_hint(hint).at(binder.at(pos)))
         }
         _ => refuse_mismatch(binder, collation, pos),
     }
@@ -353,8 +354,8 @@ pub(crate) fn check_recursive_collation(
         "recursive query \"{name}\" column {} has collation \"{base}\" in non-recursive term but collation \"{overall}\" overall",
         at + 1
     );
-    Err(PlanError::new("42P21", message)
-        .hint("Use the COLLATE clause to set the collation of the non-recursive term."))
+    Err(SqlError::new("42P21", message)
+        .with_hint("Use the COLLATE clause to set the collation of the non-recursive term."))
 }
 
 /// The one collation that `purpose` is to use.
@@ -368,11 +369,11 @@ fn single(binder: &Binder<'_>, collation: &Collation, purpose: &str) -> Result<O
         Collation::Mismatch(a, b) => Err(mismatch(binder, "explicit", a, b)),
         Collation::Conflict(..) => {
             let message = format!("could not determine which collation to use for {purpose}");
-            Err(PlanError::new("42P22", message).hint(USE_COLLATE))
+            Err(SqlError::new("42P22", message).with_hint(USE_COLLATE))
         }
         // Another session may have dropped the collation of a temporary table's column.
         Collation::Implicit(oid) if binder.context.catalog.collation(oid).is_none() => {
-            Err(PlanError::new("42704", format!("collation with OID {oid} does not exist")))
+            Err(SqlError::new("42704", format!("collation with OID {oid} does not exist")))
         }
         _ => Ok(collation.oid().unwrap_or(DEFAULT_COLLATION)),
     }
@@ -398,9 +399,9 @@ fn is_stored_text(binder: &Binder<'_>) -> bool {
     binder.facts.is_stored_text.load(std::sync::atomic::Ordering::Relaxed)
 }
 
-fn mismatch(binder: &Binder<'_>, kind: &str, a: Oid, b: Oid) -> PlanError {
+fn mismatch(binder: &Binder<'_>, kind: &str, a: Oid, b: Oid) -> SqlError {
     let (a, b) = (collation_name(binder, a), collation_name(binder, b));
-    PlanError::new(
+    SqlError::new(
         "42P21",
         format!("collation mismatch between {kind} collations \"{a}\" and \"{b}\""),
     )

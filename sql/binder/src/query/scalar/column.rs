@@ -95,7 +95,7 @@ fn qualified_column(
 }
 
 /// 42P01 for a qualifier that names no table of the query.
-pub(crate) fn no_table(binder: &Binder<'_>, qualifier: &[Ident]) -> syntax::PlanError {
+pub(crate) fn no_table(binder: &Binder<'_>, qualifier: &[Ident]) -> sql_error::SqlError {
     let name = qualifier.last().map_or("", |p| p.name.as_str());
     let pos = qualifier.first().map_or(0, |p| p.pos);
     let mut tables = binder.levels.iter().rev().flat_map(|level| &level.scope.tables);
@@ -106,17 +106,17 @@ pub(crate) fn no_table(binder: &Binder<'_>, qualifier: &[Ident]) -> syntax::Plan
         let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
         return binder
             .error("42P01", message, pos)
-            .hint(format!("Perhaps you meant to reference the table alias \"{alias}\"."));
+            .with_hint(format!("Perhaps you meant to reference the table alias \"{alias}\"."));
     }
     binder.error("42P01", format!("missing FROM-clause entry for table \"{name}\""), pos)
 }
 
-fn blocked(binder: &Binder<'_>, qualifier: &[Ident]) -> syntax::PlanError {
+fn blocked(binder: &Binder<'_>, qualifier: &[Ident]) -> sql_error::SqlError {
     let name = qualifier.last().map_or("", |p| p.name.as_str());
     let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
     binder
         .error("42P10", message, qualifier[0].pos)
-        .detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference.")
+        .with_detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference.")
 }
 
 /// The expression for a column of a level, as seen from the innermost one.

@@ -13,10 +13,11 @@ use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::resolve::ImplicitCast;
 use expr::{ArgPattern, CallOptions, CoercionContext, Expr, Resolver};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Call, Expr as Ast};
 use syntax::schema::CastContext;
-use syntax::{PlanError, Result};
 
 /// `value` as a `to`, if the catalog has a cast for that in this context; otherwise `value`. `ast` is its text.
 pub(super) fn with_defined_cast(
@@ -45,9 +46,9 @@ pub(super) fn with_defined_cast(
             "This code runs as a role that does not trust the owner of function \"{}\".",
             routine.name
         );
-        return Err(PlanError::new("42501", message)
-            .detail(detail)
-            .hint("Call the function by its name."));
+        return Err(SqlError::new("42501", message)
+            .with_detail(detail)
+            .with_hint("Call the function by its name."));
     }
     match ast {
         Some(ast) => binder.note(|notes| notes.add_cast(ast, cast.oid, to.clone())),
@@ -154,7 +155,7 @@ fn with_casts_of_parts(
     context: CoercionContext,
 ) -> Result<Expr> {
     let unsupported =
-        || PlanError::unsupported("a cast of your own for the parts of an array or a row");
+        || SqlError::unsupported("a cast of your own for the parts of an array or a row");
     if let (Expr::Row { fields, .. }, Some(composite)) = (&value, to.composite()) {
         let mut casts = fields
             .iter()

@@ -18,9 +18,10 @@ use catalog::routine::RoutineDescriptor;
 use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::{ArgPattern, CoercionContext, Comparison, Expr, Resolver};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, ObjectName, Operator, Pos};
-use syntax::{PlanError, Result};
 
 /// An operator that is not built in, or that needs a cast that is not.
 pub(crate) struct Chosen<'a> {
@@ -147,7 +148,7 @@ pub(super) fn defined_membership(
     refuse_in_definition(binder, "an operator or a cast of your own in an IN list")?;
     if items.len() > 1 && arg.is_volatile() {
         let what = "an operator or a cast of your own in the IN list of a volatile expression";
-        return Err(PlanError::unsupported(what));
+        return Err(SqlError::unsupported(what));
     }
     let mut terms = Vec::with_capacity(items.len());
     for ((item, _), chosen) in items.iter().zip(chosen) {
@@ -228,8 +229,8 @@ pub(super) fn refuse_defined_operator(
         Some(own) => {
             let names = catalog::deparse::Names::new(binder.context.database, &binder.search_path);
             let name = own.description(binder.context.catalog, names);
-            Err(PlanError::unsupported(format!("{name} in this construct"))
-                .hint("Write the operator between its two operands."))
+            Err(SqlError::unsupported(format!("{name} in this construct"))
+                .with_hint("Write the operator between its two operands."))
         }
         None => Ok(()),
     }
@@ -239,7 +240,7 @@ pub(super) fn refuse_defined_operator(
 /// 0A000 if `OPERATOR(schema.op)` may mean an operator of the catalog.
 pub(super) fn expect_built_in(binder: &Binder<'_>, op: &Operator, construct: &str) -> Result<()> {
     if op.schema.is_some() && !operators_named(binder, op)?.is_empty() {
-        return Err(PlanError::unsupported(format!("an operator of your own in {construct}")));
+        return Err(SqlError::unsupported(format!("an operator of your own in {construct}")));
     }
     Ok(())
 }
@@ -247,7 +248,7 @@ pub(super) fn expect_built_in(binder: &Binder<'_>, op: &Operator, construct: &st
 /// For what has no stored form.
 pub(super) fn refuse_in_definition(binder: &Binder<'_>, what: &str) -> Result<()> {
     match binder.notes.borrow().is_some() {
-        true => Err(PlanError::unsupported(format!("a stored definition with {what}"))),
+        true => Err(SqlError::unsupported(format!("a stored definition with {what}"))),
         false => Ok(()),
     }
 }
@@ -257,7 +258,7 @@ pub(crate) fn expect_plain_syntax(binder: &Binder<'_>, notes: &Notes) -> Result<
     let mut used =
         notes.routines_used().into_iter().filter_map(|oid| binder.context.catalog.routine(oid));
     if used.any(|own| own.is_syntax()) {
-        return Err(PlanError::unsupported("an operator or a cast of your own in this definition"));
+        return Err(SqlError::unsupported("an operator or a cast of your own in this definition"));
     }
     Ok(())
 }

@@ -20,9 +20,10 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, CallOptions, CoercionContext, Expr, Position, ResolvedCall};
 use plan::{AggregateCall, Collation, Field, Rel, RelNode, innermost};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, Pos};
 use syntax::options::SetOperator;
-use syntax::{PlanError, Result};
 
 /// Whether it is a nondeterministic collation, or has one in a field or in a conflict.
 pub(super) fn is_nondeterministic(binder: &Binder<'_>, collation: &Collation) -> Result<bool> {
@@ -466,8 +467,8 @@ pub(super) fn needs_bytes(function: &BoundFunction) -> Option<&'static str> {
     })
 }
 
-pub(crate) fn not_supported_for(what: &str) -> PlanError {
-    PlanError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
+pub(crate) fn not_supported_for(what: &str) -> SqlError {
+    SqlError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
 }
 
 /// Whether its result depends only on which texts in its first two arguments are equal.

@@ -17,8 +17,9 @@ use crate::state::Binder;
 use datum::{Datum, SqlType};
 use expr::{CallOptions, Comparison, Expr, ResolvedCall};
 use plan::AggregateCall;
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, OrderItem, Pos};
-use syntax::{PlanError, Result};
 
 /// One sort key, against the hypothetical row's value.
 struct Compared {
@@ -34,7 +35,7 @@ pub(crate) fn check_direct_args(args: &[Expr], sets: &[Vec<usize>]) -> Result<()
     if args.iter().flat_map(Expr::columns).all(|key| sets.iter().all(|set| set.contains(&key))) {
         return Ok(());
     }
-    Err(PlanError::unsupported(
+    Err(SqlError::unsupported(
         "a key that some grouping set lacks as the argument of a hypothetical-set aggregate",
     ))
 }
@@ -82,7 +83,7 @@ fn rank_by_counts(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Result<Expr
     };
     if is_counted.is_volatile() {
         let what = "a volatile function in a hypothetical-set aggregate";
-        return Err(PlanError::unsupported(what).at(at));
+        return Err(SqlError::unsupported(what).at(at));
     }
     let before = count_call(binder, (name == "dense_rank").then_some(keys), Some(is_counted), pos)?;
     let one = || Expr::constant(Datum::Int8(1), SqlType::Int8);

@@ -22,10 +22,11 @@ use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
 use plan::{Field, Rel, RelNode, SetCall};
+use sql_error::SqlError;
 use std::mem::take;
 use std::sync::atomic::Ordering;
 use syntax::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
-use syntax::{PlanError, Result, Variables};
+use syntax::{Result, Variables};
 
 /// Functions that are inlined into each other.
 const DEPTH_MAX: usize = 8;
@@ -238,7 +239,8 @@ fn in_body<'a, T>(
     (binder.from_base, binder.locking, binder.collation, binder.policies) =
         (from_base, locking, collation, policies);
     match body {
-        Ok(Some(_)) | Err(PlanError { sqlstate: "57014" | "57P01" | "54001", .. }) => body,
+        Ok(Some(_)) => body,
+        Err(ref error) if matches!(error.sqlstate.as_str(), "57014" | "57P01" | "54001") => body,
         Ok(None) | Err(_) => {
             (binder.found.uses, binder.found.needed) = (before.0, before.1);
             binder.writes.truncate(before.2);

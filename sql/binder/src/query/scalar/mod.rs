@@ -38,11 +38,12 @@ use domains::as_domain;
 use equality::{bind_membership, case_expression, distinctness};
 use expr::{BoolTest, Comparison, Expr, Position, Subscript};
 use plan::Collation;
+use sql_error::SqlError;
 use subquery::{array_query, exists_query, quantified_query, row_query, scalar_query};
+use syntax::Result;
 use syntax::ast::{
     Expr as Ast, ExprKind, LikeKind, Operator, Pos, Quantified, Subscript as AstSubscript, TypeName,
 };
-use syntax::{PlanError, Result};
 use variables::{bind_parameter, bind_variable, column_or_variable, expand_star};
 
 /// An expression of the current level. A bare literal may stay of type unknown.
@@ -84,7 +85,7 @@ pub(crate) fn bind_condition(binder: &mut Binder<'_>, ast: &Ast, construct: &str
         });
     }
     let at = binder.at(ast.pos);
-    binder.resolver.coerce_to_boolean(expr, construct).map_err(|e| PlanError::from(e.at(at)))
+    binder.resolver.coerce_to_boolean(expr, construct).map_err(|e| SqlError::from(e.at(at)))
 }
 
 fn expr_here(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
@@ -115,9 +116,7 @@ fn expr_here(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
             }
             Ok(field)
         }
-        ExprKind::FieldStar(_) => {
-            Err(PlanError::unsupported("row expansion via \"*\" here").at(at))
-        }
+        ExprKind::FieldStar(_) => Err(SqlError::unsupported("row expansion via \"*\" here").at(at)),
         ExprKind::Subscript(array, subscripts) => {
             bind_subscript(binder, array, subscripts, ast.pos)
         }
@@ -431,7 +430,7 @@ pub(super) fn refuse(
     sqlstate: &'static str,
     clause: Clause,
     pos: Pos,
-) -> PlanError {
+) -> SqlError {
     let message = format!("{what} are not allowed in {}", clause.name());
     binder.error(sqlstate, message, pos)
 }
@@ -444,7 +443,7 @@ fn cast_to_any_array(binder: &mut Binder<'_>, arg: &Ast, name: &TypeName) -> Res
     let value = bind_expr(binder, arg)?;
     if value.is_unknown() {
         let what = "a cast of an untyped value to anyarray";
-        return Err(PlanError::unsupported(what).at(binder.at(name.pos)));
+        return Err(SqlError::unsupported(what).at(binder.at(name.pos)));
     }
     if !value.sql_type().is_array() {
         let message = format!("cannot cast type {} to anyarray", value.sql_type());

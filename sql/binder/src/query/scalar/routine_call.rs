@@ -23,10 +23,11 @@ use expr::{
     Position, ResolvedCall, Resolver, RoutineForm, Volatility,
 };
 use plan::{CallPlan, OutColumn, Plan, Planned, Tag};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
 use syntax::schema::{self, ParameterMode};
-use syntax::{PlanError, Result};
 
 /// A routine with one argument for each parameter that a call passes.
 struct Filled {
@@ -115,7 +116,7 @@ pub(super) fn call_defined(
     args: Vec<Expr>,
     symbol: Option<Pos>,
 ) -> Result<Expr> {
-    let unfit = || PlanError::new("42804", format!("{} does not take these types", routine.name));
+    let unfit = || SqlError::new("42804", format!("{} does not take these types", routine.name));
     let options = CallOptions { variadic: true, ..CallOptions::default() };
     let placement = choose(&routine.name, &[routine], None, &args, &options)?.ok_or_else(unfit)?;
     let filled = fill(binder, routine, &placement, &args)?;
@@ -137,7 +138,7 @@ fn implementation_call(
     result: &ColumnType,
     at: Option<u32>,
 ) -> Result<Expr> {
-    let gone = || PlanError::new("XX000", format!("the function of {} is gone", routine.name));
+    let gone = || SqlError::new("XX000", format!("the function of {} is gone", routine.name));
     let call = match routine.implementation() {
         None => return through_text(binder, args.pop().ok_or_else(gone)?, result, at),
         Some(FunctionRef::Routine(oid)) => {
@@ -182,7 +183,9 @@ pub(super) fn resolve_routine(
     }
     if routine.is_procedure() {
         let message = format!("{} is a procedure", spelled(call, args));
-        return Err(binder.error("42809", message, pos).hint("To call a procedure, use CALL."));
+        return Err(binder
+            .error("42809", message, pos)
+            .with_hint("To call a procedure, use CALL."));
     }
     if options.within_group > 0 {
         let message = format!(
@@ -312,7 +315,7 @@ fn arrange(
         _ if ty.is_polymorphic() => {
             Ok(Resolver::concrete_type(&pattern(ty), &declared, &actual)?.into())
         }
-        _ => Err(PlanError::new("0A000", "trigger functions can only be called as triggers")),
+        _ => Err(SqlError::new("0A000", "trigger functions can only be called as triggers")),
     };
     let mut args = Vec::with_capacity(passed.len());
     for (parameter, given) in passed.iter().zip(given) {
@@ -382,7 +385,7 @@ fn bind_step(
         }
     };
     let unfit = || {
-        PlanError::new(
+        SqlError::new(
             "42804",
             format!("a function of aggregate {} does not take these types", aggregate.name),
         )
@@ -410,7 +413,7 @@ pub(crate) fn call_statement(binder: &mut Binder<'_>, call: &Call) -> Result<Pla
     let placement = match choose(&call.name.to_string(), &routines, None, &args, &options)? {
         Some(placement) if routines[placement.overload].is_procedure() => placement,
         None if !Resolver::exists(call.name.name()) => {
-            return Err(binder.error("42883", format!("procedure {} does not exist", spelled(call, &args)), pos).hint(
+            return Err(binder.error("42883", format!("procedure {} does not exist", spelled(call, &args)), pos).with_hint(
                 "No procedure matches the given name and argument types. You might need to add explicit type casts.",
             ));
         }
@@ -418,7 +421,7 @@ pub(crate) fn call_statement(binder: &mut Binder<'_>, call: &Call) -> Result<Pla
             let message = format!("{} is not a procedure", spelled(call, &args));
             return Err(binder
                 .error("42809", message, pos)
-                .hint("To call a function, use SELECT."));
+                .with_hint("To call a function, use SELECT."));
         }
     };
     let routine = routines[placement.overload];
@@ -460,11 +463,11 @@ pub(crate) fn do_statement(
     binder.found.calls_routines = true;
     match language {
         None | Some("plpgsql") => Ok(planned(Plan::Do(body.into()), Tag("DO"))),
-        Some(name @ ("sql" | "c" | "internal")) => Err(PlanError::new(
+        Some(name @ ("sql" | "c" | "internal")) => Err(SqlError::new(
             "0A000",
             format!("language \"{name}\" does not support inline code execution"),
         )),
-        Some(name) => Err(PlanError::new("42704", format!("language \"{name}\" does not exist"))),
+        Some(name) => Err(SqlError::new("42704", format!("language \"{name}\" does not exist"))),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The hint for a column name that does not exist: the one or two columns whose names are closest.
 
 use crate::state::Binder;
-use syntax::PlanError;
+use sql_error::SqlError;
 
 /// Edits to the column's name and to its qualifier together.
 const DISTANCE_MAX: usize = 3;
@@ -9,10 +9,10 @@ const DISTANCE_MAX: usize = 3;
 /// Adds the hint to `error`, which says that the column `qualifier.name` does not exist.
 pub(super) fn suggest_column(
     binder: &Binder<'_>,
-    error: PlanError,
+    error: SqlError,
     qualifier: Option<&str>,
     name: &str,
-) -> PlanError {
+) -> SqlError {
     let mut close = Vec::new();
     for level in binder.levels.iter().rev() {
         for table in level.scope.tables.iter().filter(|table| table.rowless != Some("a join")) {
@@ -28,13 +28,13 @@ pub(super) fn suggest_column(
     let least = close.iter().map(|(distance, ..)| *distance).min();
     close.retain(|(distance, ..)| Some(*distance) == least);
     match close[..] {
-        [(0, table, column), ..] => error.hint(format!(
+        [(0, table, column), ..] => error.with_hint(format!(
             "There is a column named \"{column}\" in table \"{table}\", but it cannot be referenced from this part of the query."
         )),
         [(_, table, column)] => {
-            error.hint(format!("Perhaps you meant to reference the column \"{table}.{column}\"."))
+            error.with_hint(format!("Perhaps you meant to reference the column \"{table}.{column}\"."))
         }
-        [(_, table, column), (_, other_table, other)] => error.hint(format!(
+        [(_, table, column), (_, other_table, other)] => error.with_hint(format!(
             "Perhaps you meant to reference the column \"{table}.{column}\" or the column \"{other_table}.{other}\"."
         )),
         _ => error,

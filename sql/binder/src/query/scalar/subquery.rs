@@ -12,9 +12,10 @@ use catalog::IndexState;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Resolver};
 use plan::{ApplyKind, Collation, Field, Rel, RelNode};
+use sql_error::SqlError;
 use std::collections::HashMap;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, Pos, Query};
-use syntax::{PlanError, Result};
 
 /// `ApplyKind::Any`'s test reads the right side's columns from here on, until the width of the left
 /// input is known.
@@ -152,7 +153,7 @@ pub(super) fn quantified_query(
 
 fn bind_subquery(binder: &mut Binder<'_>, query: &Query) -> Result<Rel> {
     if binder.levels.is_empty() {
-        return Err(PlanError::unsupported("a subquery here"));
+        return Err(SqlError::unsupported("a subquery here"));
     }
     Ok(collated(binder, |b| b.deeper(|b| bind_query(b, query)))?.0)
 }
@@ -350,7 +351,7 @@ fn place_subquery(
     let PendingSubquery { mut kind, mut right, fields, pos, placed } =
         binder.level().subqueries[number].clone();
     if placed {
-        return Err(PlanError::unsupported("a subquery used in two places").at(binder.at(pos)));
+        return Err(SqlError::unsupported("a subquery used in two places").at(binder.at(pos)));
     }
     binder.level().subqueries[number].placed = true;
     if let ApplyKind::Any { test } | ApplyKind::All { test } = &mut kind {
@@ -365,7 +366,7 @@ fn place_subquery(
                     rel = place_subquery(binder, rel, inner, &guard, starts, map)?;
                 }
                 Placeholder::Window(_) | Placeholder::Set(_) => {
-                    let error = PlanError::unsupported(
+                    let error = SqlError::unsupported(
                         "IN (SELECT ...) over a window or set-returning function",
                     );
                     return Err(error.at(binder.at(pos)));
@@ -421,7 +422,7 @@ fn of_row(rel: &Rel) -> Collation {
     Collation::record(rel.fields.iter().map(|field| field.collation.implicit()).collect())
 }
 
-fn ungrouped(binder: &Binder<'_>, pos: Pos) -> PlanError {
+fn ungrouped(binder: &Binder<'_>, pos: Pos) -> SqlError {
     binder.error("42803", "subquery uses ungrouped column from outer query", pos)
 }
 

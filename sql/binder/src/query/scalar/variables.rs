@@ -15,12 +15,11 @@ use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, SqlType};
 use expr::{BoundCast, CoercionContext, EvalContext, Expr, ParamTypes, Position, Resolver};
 use plan::{Collation, Field};
+use sql_error::SqlError;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, Pos, Stmt};
-use syntax::{
-    PlanError, Result, RoutineScope, VariableConflict, VariableName, VariableType, Variables,
-};
+use syntax::{Result, RoutineScope, VariableConflict, VariableName, VariableType, Variables};
 
 /// The type that `text` names in a cast.
 ///
@@ -28,7 +27,7 @@ use syntax::{
 /// 42601, 42704.
 pub fn column_type(text: &str, context: &BindContext<'_>) -> Result<ColumnType> {
     let name = syntax::parse_type_name(text)
-        .ok_or_else(|| PlanError::syntax(format!("invalid type name \"{text}\"")))?;
+        .ok_or_else(|| SqlError::syntax(format!("invalid type name \"{text}\"")))?;
     standalone(context, |binder| bind_type(binder, &name))
 }
 
@@ -154,7 +153,7 @@ pub(super) fn column_or_variable(
     pos: Pos,
 ) -> Result<Expr> {
     let Some(variable) = bind_variable(binder, parts).transpose() else {
-        return bind_column(binder, parts).or_else(|error| match error.sqlstate {
+        return bind_column(binder, parts).or_else(|error| match error.sqlstate.as_str() {
             "42703" if matches!(parts, [only] if only.name == "system_user") => {
                 system_user(binder, pos)
             }
@@ -167,12 +166,12 @@ pub(super) fn column_or_variable(
         return variable;
     }
     match bind_column(binder, parts) {
-        Err(error) if matches!(error.sqlstate, "42703" | "42P01") => variable,
+        Err(error) if matches!(error.sqlstate.as_str(), "42703" | "42P01") => variable,
         Ok(_) if conflict == VariableConflict::Error && variable.is_ok() => {
             let name = Vec::from_iter(parts.iter().map(|part| part.name.as_str())).join(".");
             Err(binder
                 .error("42702", format!("column reference \"{name}\" is ambiguous"), pos)
-                .detail("It could refer to either a PL/pgSQL variable or a table column."))
+                .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
         }
         column => column,
     }
@@ -212,7 +211,7 @@ pub(super) fn bind_variable(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<
     let value = if is_added { with_current_fields(binder, value) } else { value };
     let Ok(mut value) = binder.resolver.field(value, &field.name, None) else {
         let message = format!("record \"{}\" has no field \"{}\"", name.name, field.name);
-        return Err(PlanError::new("42703", message));
+        return Err(SqlError::new("42703", message));
     };
     if let Expr::Field { record, index, .. } = &mut value {
         let of_row = Collation::of_column(record.ty(), None);
@@ -335,9 +334,9 @@ fn fields_of_row(binder: &Binder<'_>, row: &Expr) -> Result<Option<Vec<(String, 
     fields.into_iter().enumerate().map(field).collect::<Result<_>>().map(Some)
 }
 
-fn not_assigned(record: &Ident) -> PlanError {
-    PlanError::new("55000", format!("record \"{}\" is not assigned yet", record.name))
-        .detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+fn not_assigned(record: &Ident) -> SqlError {
+    SqlError::new("55000", format!("record \"{}\" is not assigned yet", record.name))
+        .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
 }
 
 /// The input parameters of a function in language SQL. `types` has those of all its parameters.
@@ -364,8 +363,8 @@ pub fn routine_variables(routine: &RoutineDescriptor, types: &[ColumnType]) -> V
 fn system_user(binder: &Binder<'_>, pos: Pos) -> Result<Expr> {
     // A column that is added later would take over the name in stored text.
     if binder.notes.borrow().is_some() {
-        return Err(PlanError::unsupported("SYSTEM_USER in a stored definition")
-            .hint("Write pg_catalog.system_user() instead."));
+        return Err(SqlError::unsupported("SYSTEM_USER in a stored definition")
+            .with_hint("Write pg_catalog.system_user() instead."));
     }
     Ok(binder.resolver.resolve_scalar("system_user", Vec::new(), binder.at(pos))?)
 }

@@ -5,7 +5,8 @@
 //! statement is executed, because preparing it succeeds.
 
 use crate::state::Binder;
-use expr::{EvalContext, Expr, ExprError};
+use expr::{EvalContext, Expr};
+use sql_error::SqlError;
 use syntax::ast::{Expr as Ast, SetExpr, Stmt};
 
 const ARITHMETIC: [&str; 5] = ["+", "-", "*", "/", "%"];
@@ -34,7 +35,7 @@ pub(super) fn note_failing_constant(binder: &mut Binder<'_>, ast: &Ast, conditio
     }
 }
 
-fn failure(expr: &Expr, ctx: &EvalContext<'_>, depth_left: usize) -> Option<ExprError> {
+fn failure(expr: &Expr, ctx: &EvalContext<'_>, depth_left: usize) -> Option<SqlError> {
     let depth_left = depth_left.checked_sub(1)?;
     match expr {
         Expr::And(terms) | Expr::Or(terms) => {

@@ -13,8 +13,9 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use plan::{Field, Rel, RelNode, WindowCall};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, GroupItem, Select};
-use syntax::{PlanError, Result};
 
 /// The GROUP BY clause, bound.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +59,7 @@ const SETS_MAX: usize = 4096;
 
 fn check_sets(count: usize) -> Result<()> {
     match count > SETS_MAX {
-        true => Err(PlanError::new("54001", "too many grouping sets present (maximum 4096)")),
+        true => Err(SqlError::new("54001", "too many grouping sets present (maximum 4096)")),
         false => Ok(()),
     }
 }
@@ -142,7 +143,7 @@ fn group_sets(
         GroupItem::Cube(parts) => {
             let parts = lists(binder, parts)?;
             if parts.len() > 12 {
-                return Err(PlanError::new("54011", "CUBE is limited to 12 elements"));
+                return Err(SqlError::new("54011", "CUBE is limited to 12 elements"));
             }
             (0..1usize << parts.len())
                 .rev()
@@ -313,7 +314,7 @@ pub(super) fn aggregated(
             args.iter()
                 .map(|arg| {
                     grouping.groups.iter().position(|g| g == arg).ok_or_else(|| {
-                        PlanError::new(
+                        SqlError::new(
                             "42803",
                             "arguments to GROUPING must be grouping expressions of the associated query level",
                         )
@@ -415,7 +416,7 @@ fn add_dependent_columns(
     }
 }
 
-fn ungrouped(binder: &Binder<'_>, rel: &Rel, column: usize) -> PlanError {
+fn ungrouped(binder: &Binder<'_>, rel: &Rel, column: usize) -> SqlError {
     let field = rel.fields.get(column);
     let name = field.map_or_else(String::new, |f| match &f.qualifier {
         Some(qualifier) => format!("{qualifier}.{}", f.name),
@@ -425,7 +426,7 @@ fn ungrouped(binder: &Binder<'_>, rel: &Rel, column: usize) -> PlanError {
         "column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function"
     );
     let pos = binder.levels.last().and_then(|l| l.mentions.get(&column).copied());
-    PlanError::new("42803", message).at(pos.and_then(|pos| binder.at(pos)))
+    SqlError::new("42803", message).at(pos.and_then(|pos| binder.at(pos)))
 }
 
 /// Where things are in the Aggregate's output.

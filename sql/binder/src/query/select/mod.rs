@@ -43,11 +43,12 @@ use keys::{depend_on_literals, key_among, note_key};
 use plan::access::nearest::as_distance;
 use plan::{Collation, Field, FrameBound, Rel, RelNode, RowSource, SortKey, WindowFunction};
 use set_calls::{SetCalls, project_sets};
+use sql_error::SqlError;
 use std::ops::Range;
+use syntax::Result;
 use syntax::ast::{
     Distinct, Expr as Ast, ExprKind, Ident, Locking, OrderItem, Pos, Query, Select, SelectItem,
 };
-use syntax::{PlanError, Result};
 
 /// One item of the select list, stars expanded.
 #[derive(Clone, Debug)]
@@ -346,7 +347,7 @@ fn field_star(
         return Ok(());
     }
     let Some(shape) = record.shape().cloned() else {
-        return Err(PlanError::unsupported("(...).* of a record whose fields are not known").at(at));
+        return Err(SqlError::unsupported("(...).* of a record whose fields are not known").at(at));
     };
     for (index, ty) in shape.types.iter().enumerate() {
         let record = Box::new(binder.resolver.repeat(&record)?);
@@ -448,7 +449,7 @@ fn compute(
     let used: Vec<Placeholder> =
         windows.iter_mut().flat_map(window_exprs).flat_map(|expr| placeholders(expr)).collect();
     if used.iter().any(|own| matches!(own, Placeholder::Set(_))) {
-        return Err(PlanError::unsupported("a set-returning function in a window function call"));
+        return Err(SqlError::unsupported("a set-returning function in a window function call"));
     }
     let mut above: Option<(Vec<Expr>, usize)> = None;
     if let Some(grouping) = grouping {
@@ -581,7 +582,7 @@ fn compute_keys(input: Rel, exprs: &mut [Expr], keys: &[usize]) -> Rel {
 
 fn refuse_placeholders(exprs: &[Expr]) -> Result<()> {
     if let Some(left) = exprs.iter().flat_map(placeholders).next() {
-        return Err(PlanError::unsupported(format!(
+        return Err(SqlError::unsupported(format!(
             "this use of a {}",
             match left {
                 Placeholder::Aggregate(_) | Placeholder::Grouping(_) => "aggregate",

@@ -14,10 +14,11 @@ use datum::Category;
 use expr::Expr;
 use plan::conditions::{is_same, only_if};
 use plan::{ConflictAction, OnConflict, UndecidedArbiters, implies};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
 };
-use syntax::{PlanError, Result};
 
 /// `scope`: the target's columns.
 pub(super) fn on_conflict(
@@ -48,7 +49,7 @@ pub(super) fn on_conflict(
         let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
         return Err(binder
             .error("42601", message, clause.pos)
-            .hint("For example, ON CONFLICT (column_name)."));
+            .with_hint("For example, ON CONFLICT (column_name)."));
     }
     if arbiters
         .iter()
@@ -56,7 +57,7 @@ pub(super) fn on_conflict(
         .filter_map(|id| table.index_by_id(*id))
         .any(|index| !index.exclusion.is_empty())
     {
-        return Err(PlanError::new(
+        return Err(SqlError::new(
             "42809",
             "ON CONFLICT DO UPDATE not supported with exclusion constraints",
         ));

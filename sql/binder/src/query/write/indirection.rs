@@ -8,8 +8,9 @@ use crate::query::scalar::bind_expr;
 use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr, Subscript};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Ident, Indirection, Pos, Subscript as AstSubscript};
-use syntax::{PlanError, Result};
 
 /// Of the expression that the assignments to one column add up to.
 const NESTING_MAX: usize = 400;
@@ -59,7 +60,7 @@ pub(super) fn assign_part(
 }
 
 /// The error for `part = DEFAULT`.
-pub(super) fn no_default(binder: &Binder<'_>, part: Part<'_>) -> PlanError {
+pub(super) fn no_default(binder: &Binder<'_>, part: Part<'_>) -> SqlError {
     let what = match part.path {
         [Indirection::Field(_), ..] => "a subfield",
         _ => "an array element",
@@ -137,7 +138,7 @@ fn assign_subscripted(
         }
         _ => {
             let what = format!("assignment to a subscript of type {}", whole.sql_type());
-            return Err(PlanError::unsupported(what).at(binder.at(part.pos)));
+            return Err(SqlError::unsupported(what).at(binder.at(part.pos)));
         }
     };
     let value = if inner.path.is_empty() {
@@ -164,7 +165,7 @@ fn part_value(
             format!("{expected} type {} but expression is of type {}", ty.ty, value.sql_type());
         return Err(binder
             .error("42804", message, pos)
-            .hint("You will need to rewrite or cast the expression."));
+            .with_hint("You will need to rewrite or cast the expression."));
     }
     Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
 }

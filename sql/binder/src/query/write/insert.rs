@@ -26,11 +26,12 @@ use datum::{ColumnType, SqlType};
 use expr::Expr;
 use plan::optimize::Plans;
 use plan::{InsertOp, InsertSource, Plan, Planned, Tag, WriteOp, WritePlan};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     AssignedColumn, Expr as Ast, Indirection, Insert, InsertFrom, Overriding, Pos, Query, SetExpr,
     TableAlias,
 };
-use syntax::{PlanError, Result};
 
 /// Where the values of a new row go.
 pub(crate) struct NewRow<'s> {
@@ -181,7 +182,7 @@ fn insert_query(binder: &mut Binder<'_>, query: &Query, new: &NewRow<'_>) -> Res
     binder.push_level(Scope::default(), Clause::InsertValues);
     let project = new_row(binder, new, values.collect());
     if !binder.pop_level().subqueries.is_empty() {
-        return Err(PlanError::unsupported("a subquery in the column list of INSERT ... SELECT"));
+        return Err(SqlError::unsupported("a subquery in the column list of INSERT ... SELECT"));
     }
     let rel = Box::new(simplify(rel, binder.resolver.ctx)?);
     Ok(InsertSource::Query { rel, plans: Plans::default(), project: project? })
@@ -231,7 +232,7 @@ fn new_row(binder: &mut Binder<'_>, new: &NewRow<'_>, values: Vec<Given<'_>>) ->
         let (column, old) = (&table.columns[ordinal], row[ordinal].take());
         if old.is_some() && path.is_empty() {
             let message = format!("multiple assignments to same column \"{}\"", column.name);
-            return Err(PlanError::syntax(message));
+            return Err(SqlError::syntax(message));
         }
         let is_overridden = new.overriding == Some(Overriding::User) && column.identity.is_some();
         row[ordinal] = Some(if is_overridden || given.is_default() && path.is_empty() {
@@ -348,7 +349,7 @@ fn rows_as_query(binder: &mut Binder<'_>, mut rows: Vec<Vec<Expr>>) -> Result<In
         }
     }
     if rows.iter().flatten().any(Expr::is_volatile) {
-        return Err(PlanError::unsupported("INSERT of subqueries beside volatile defaults"));
+        return Err(SqlError::unsupported("INSERT of subqueries beside volatile defaults"));
     }
     let mut arms = Vec::with_capacity(rows.len());
     for mut row in rows {
@@ -363,17 +364,17 @@ fn rows_as_query(binder: &mut Binder<'_>, mut rows: Vec<Vec<Expr>>) -> Result<In
 fn check_generated(column: &ColumnDescriptor, overriding: Option<Overriding>) -> Result<()> {
     let message = || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
     if column.generated.is_some() {
-        return Err(PlanError::new("428C9", message())
-            .detail(format!("Column \"{}\" is a generated column.", column.name)));
+        return Err(SqlError::new("428C9", message())
+            .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
     }
     let always = column.identity.as_ref().is_some_and(|i| i.always);
     if always && overriding.is_none() {
-        return Err(PlanError::new("428C9", message())
-            .detail(format!(
+        return Err(SqlError::new("428C9", message())
+            .with_detail(format!(
                 "Column \"{}\" is an identity column defined as GENERATED ALWAYS.",
                 column.name
             ))
-            .hint("Use OVERRIDING SYSTEM VALUE to override."));
+            .with_hint("Use OVERRIDING SYSTEM VALUE to override."));
     }
     Ok(())
 }

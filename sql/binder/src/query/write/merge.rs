@@ -29,11 +29,12 @@ use expr::{Comparison, Expr};
 use plan::conditions::only_if;
 use plan::optimize::Plans;
 use plan::{Field, MergeAction, MergeOp, Planned, Rel, Returning, Tag, WriteOp, WritePlan};
+use sql_error::SqlError;
 use std::ops::Range;
+use syntax::Result;
 use syntax::ast::{
     JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, MergeMatch, TableAlias,
 };
-use syntax::{PlanError, Result};
 
 /// The source joined with the target.
 struct Joined {
@@ -65,8 +66,8 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     };
     if let Some(kind) = kind {
         let message = format!("cannot execute MERGE on relation \"{}\"", relation.name());
-        return Err(PlanError::new("0A000", message)
-            .detail(format!("This operation is not supported for {kind}.")));
+        return Err(SqlError::new("0A000", message)
+            .with_detail(format!("This operation is not supported for {kind}.")));
     }
     let target = write_target(binder, &merge.table, Command::Update)?;
     let [source, target_id] = [binder.fresh_source(), binder.fresh_source()];
@@ -173,8 +174,8 @@ fn merge_join(
     stored.rel = readable(binder, stored.rel, &target.table, false)?;
     let called = &stored.scope.tables[0].alias;
     if source.scope.tables.iter().any(|table| table.alias == *called) {
-        return Err(PlanError::new("42712", format!("name \"{called}\" specified more than once"))
-            .detail("The name is used both as MERGE target table and data source."));
+        return Err(SqlError::new("42712", format!("name \"{called}\" specified more than once"))
+            .with_detail("The name is used both as MERGE target table and data source."));
     }
     check_aliases(&source.scope, &stored.scope)?;
     let start = source.rel.width();
@@ -293,14 +294,14 @@ fn merge_query(
 
 fn check_clauses(merge: &Merge) -> Result<()> {
     if merge.with.as_ref().is_some_and(|with| with.recursive) {
-        return Err(PlanError::syntax("WITH RECURSIVE is not supported for MERGE statement"));
+        return Err(SqlError::syntax("WITH RECURSIVE is not supported for MERGE statement"));
     }
     let mut is_settled = [false; 3];
     for clause in &merge.clauses {
         let is_settled = &mut is_settled[clause.when as usize];
         if std::mem::replace(is_settled, clause.condition.is_none()) {
             let message = "unreachable WHEN clause specified after unconditional WHEN clause";
-            return Err(PlanError::syntax(message));
+            return Err(SqlError::syntax(message));
         }
     }
     Ok(())

@@ -20,9 +20,10 @@ use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
 use indirection::{Part, assign_part, no_default};
 use plan::{Check, OutColumn, Returning};
+use sql_error::SqlError;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos};
-use syntax::{PlanError, Result};
 
 /// What is assigned to a column.
 pub(crate) enum Given<'s> {
@@ -116,14 +117,14 @@ pub(crate) fn assign(
         );
         return Err(binder
             .error("42804", message, pos)
-            .hint("You will need to rewrite or cast the expression."));
+            .with_hint("You will need to rewrite or cast the expression."));
     }
     let at = binder.at(pos);
     let expr = binder.resolver.coerce(expr, &column.ty, CoercionContext::Assignment);
     expr.map_err(|e| match e.position {
-        Some(_) => PlanError::from(e),
-        None if binder.at(pos).is_some() => PlanError::from(e.at(at)),
-        None => PlanError::from(e),
+        Some(_) => SqlError::from(e),
+        None if binder.at(pos).is_some() => SqlError::from(e.at(at)),
+        None => SqlError::from(e),
     })
 }
 

@@ -24,10 +24,11 @@ use crate::state::Binder;
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{Field, Rel, RelNode, RowCheck};
+use sql_error::SqlError;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::Result;
 use syntax::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
-use syntax::{PlanError, Result};
 
 const NO_COLUMNS: &str = "Views that have no updatable columns are not automatically updatable.";
 const NOT_ONE_RELATION: &str =
@@ -108,7 +109,7 @@ impl Target {
                 let (name, view) = (&view.columns[column].name, &view.descriptor.name);
                 let message =
                     format!("cannot {} column \"{name}\" of view \"{view}\"", self.command.verb());
-                PlanError::new("0A000", message).detail(
+                SqlError::new("0A000", message).with_detail(
                     "View columns that are not columns of their base relation are not updatable.",
                 )
             })
@@ -165,7 +166,7 @@ pub(crate) fn write_target(
     }
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let Stmt::Query(query) = &*statement.ast else {
-        return Err(PlanError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        return Err(SqlError::new("XX000", format!("view \"{}\" is not a query", view.name)));
     };
     let around = binder.view.replace(view.clone());
     let target =
@@ -286,7 +287,7 @@ pub(super) fn close_target(binder: &mut Binder<'_>, target: &Target) -> Result<(
         let used = binder.found.uses.get(&view.descriptor.oid);
         if view.unreadable.iter().any(|column| used.is_some_and(|used| used.contains(column))) {
             let what = "reading a view column that has a subquery while writing through the view";
-            return Err(PlanError::unsupported(what));
+            return Err(SqlError::unsupported(what));
         }
     }
     Ok(())
@@ -400,9 +401,9 @@ impl Command {
         }
     }
 
-    fn not_updatable(self, view: &ViewDescriptor, why: &str) -> PlanError {
-        PlanError::new("55000", format!("cannot {} view \"{}\"", self.verb(), view.name))
-            .detail(why)
+    fn not_updatable(self, view: &ViewDescriptor, why: &str) -> SqlError {
+        SqlError::new("55000", format!("cannot {} view \"{}\"", self.verb(), view.name))
+            .with_detail(why)
     }
 }
 

@@ -27,12 +27,13 @@ use plan::{
     DeleteOp, Planned, PolicyChecks, Rel, RelNode, Returning, SourceId, Tag, TargetSource,
     UpdateOp, WriteOp, WritePlan, one_row,
 };
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{
     Assignment, Delete, Expr as Ast, ExprKind, FromItem, Ident, ObjectName, ReturningClause,
     TableAlias, Update,
 };
 use syntax::schema::PolicyCommand;
-use syntax::{PlanError, Result};
 
 /// The rows to change, found and with what the other clauses need.
 struct Found {
@@ -172,7 +173,7 @@ fn find_targets(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>)
     let place = |at: usize| if at <= width { at } else { at - hidden };
     let reads_row_id = |expr: &Expr| hidden == 1 && expr.columns().contains(&width);
     if set.iter().any(|(_, value)| reads_row_id(value)) {
-        return Err(PlanError::unsupported("system column ctid in this place"));
+        return Err(SqlError::unsupported("system column ctid in this place"));
     }
     let has_xmin = target_width > width + hidden && !table.covers_others();
     let scope = placed_scope(level.scope.clone(), &place, reads_row_id);
@@ -194,7 +195,7 @@ fn find_targets(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>)
         && !predicate.as_ref().is_some_and(reads_row_id);
     let source = match clauses.current_of {
         Some(cursor) if is_plain => TargetSource::CurrentOf(cursor.name.clone()),
-        Some(_) => return Err(PlanError::unsupported("WHERE CURRENT OF with other tables")),
+        Some(_) => return Err(SqlError::unsupported("WHERE CURRENT OF with other tables")),
         None if is_plain => {
             let recheck = all_of(&conditions, predicate);
             let conjuncts = recheck.clone().map(Expr::into_conjuncts).unwrap_or_default();
@@ -223,11 +224,11 @@ fn find_targets(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>)
 /// All rows of the target, under the names that the statement uses.
 fn target_rows(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>) -> Result<Source> {
     if clauses.current_of.is_some() && (target.is_view() || target.instead.is_some()) {
-        return Err(PlanError::new("0A000", "WHERE CURRENT OF on a view is not implemented"));
+        return Err(SqlError::new("0A000", "WHERE CURRENT OF on a view is not implemented"));
     }
     if clauses.current_of.is_some() && target.table.covers_others() {
         let kind = if target.table.has_children() { "parent" } else { "partitioned" };
-        return Err(PlanError::unsupported(format!("WHERE CURRENT OF on a {kind} table")));
+        return Err(SqlError::unsupported(format!("WHERE CURRENT OF on a {kind} table")));
     }
     let alias = clauses.alias.map(|a| TableAlias { name: a.clone(), columns: Vec::new() });
     let (usage, only) = match target.is_view() {
@@ -432,7 +433,7 @@ fn check_assignable(binder: &Binder<'_>, column: &ColumnDescriptor, name: &Ident
     let message = format!("column \"{}\" can only be updated to DEFAULT", column.name);
     Err(binder
         .error("428C9", message, name.pos)
-        .detail(format!("Column \"{}\" is {kind}.", column.name)))
+        .with_detail(format!("Column \"{}\" is {kind}.", column.name)))
 }
 
 fn check_assigned(binder: &Binder<'_>, values: usize, columns: usize, pos: u32) -> Result<()> {

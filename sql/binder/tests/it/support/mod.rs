@@ -5,8 +5,8 @@ use catalog::Catalog;
 use datum::{SqlType, TypeContext};
 use plan::{DdlPlan, Plan, Planned};
 use schema_changes::{CatalogChange, table, view};
+use sql_error::SqlError;
 use std::sync::Arc;
-use syntax::PlanError;
 
 pub struct World {
     pub catalog: Arc<Catalog>,
@@ -71,11 +71,11 @@ impl World {
         self.catalog = change.finish().catalog;
     }
 
-    pub fn plan(&self, sql: &str) -> Result<Planned, PlanError> {
+    pub fn plan(&self, sql: &str) -> Result<Planned, SqlError> {
         self.plan_with(sql, &[])
     }
 
-    pub fn plan_with(&self, sql: &str, param_types: &[SqlType]) -> Result<Planned, PlanError> {
+    pub fn plan_with(&self, sql: &str, param_types: &[SqlType]) -> Result<Planned, SqlError> {
         let statement = syntax::parse_one(sql, catalog::TABLE_OPTIONS)?;
         let path = ["public".to_string()];
         let types = TypeContext::default();
@@ -107,7 +107,7 @@ impl World {
 }
 
 /// `42703 column "x" does not exist @ 8`
-pub fn describe(error: &PlanError) -> String {
+pub fn describe(error: &SqlError) -> String {
     let at = error.position.map_or_else(String::new, |p| format!(" @ {p}"));
     format!("{} {}{at}", error.sqlstate, error.message)
 }

@@ -6,7 +6,7 @@ use crate::execution::{BATCH_ROWS, Batch, ColumnRead, ColumnScan, QueryContext, 
 use expr::Expr;
 use plan::physical::Node;
 use settings::ColumnCacheMode;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// A smaller table is read as rows about as fast.

@@ -12,7 +12,7 @@
 use crate::execution::ExecContext;
 use core_domain::{Key, KvError, LockMode, SavepointKind, WaitPolicy};
 use plan::access::inverted::{Interval, TermKeys};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 
 const CHILD_BITS: u32 = 2;

@@ -13,6 +13,7 @@
 
 mod locks;
 
+use super::violation::column_ids;
 use super::writer::Writer;
 use super::{CHUNK_ROWS, lock_refused};
 use crate::access::Cursor;
@@ -26,7 +27,7 @@ use datum::Datum;
 use locks::IntervalLocks;
 use plan::access::inverted::Interval;
 use sql_base::memory::Kept;
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::HashMap;
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -297,7 +298,7 @@ impl Checker<'_> {
         let [own, other] = [row, other].map(|row| self.key_text(&row.values));
         SqlError::new("23P01", format!("{failure} exclusion constraint \"{name}\""))
             .with_detail(format!("Key {own} conflicts with {other_is} {other}."))
-            .showing(table, table.ordinals(self.index.index.key_columns()))
+            .showing(column_ids(table, table.ordinals(self.index.index.key_columns())))
             .with_table(&self.code.schema_name, &table.name)
             .with_constraint(name)
     }

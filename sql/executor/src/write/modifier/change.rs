@@ -15,7 +15,8 @@ use crate::write::{Change, Effects};
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use plan::Check;
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
 

@@ -6,7 +6,8 @@ use crate::table_code::TableCode;
 use crate::write::lines::KeyLines;
 use crate::write::{Writer, routing, violation};
 use catalog::rows::Lineage;
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// The rows of a batch that go to one leaf, with that leaf's columns.

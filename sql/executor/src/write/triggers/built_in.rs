@@ -6,7 +6,8 @@ use catalog::TableDescriptor;
 use catalog::trigger::TriggerDescriptor;
 use datum::search::Config;
 use datum::{Datum, SqlType};
-use sql_base::{Row, SqlError, SqlResult};
+use sql_base::Row;
+use sql_error::{SqlError, SqlResult};
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) fn call(

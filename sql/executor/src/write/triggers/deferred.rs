@@ -7,7 +7,7 @@ use crate::deferred::{DeferredEvent, Event};
 use crate::execution::ExecContext;
 use catalog::Oid;
 use settings::{Delegate, Restriction};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Fires the pending triggers of `constraints` (`None`: of all), and those that they defer in turn.

@@ -19,7 +19,8 @@ use catalog::routine::FunctionRef;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Catalog, TableDescriptor};
 use datum::Datum;
-use sql_base::{Row, SqlResult};
+use sql_base::Row;
+use sql_error::SqlResult;
 use std::sync::Arc;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 

@@ -13,8 +13,9 @@ use crate::write::referential::{Effects, Step};
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, TableDescriptor};
 use settings::{Delegate, Restriction};
+use sql_base::Row;
 use sql_base::memory::row_bytes;
-use sql_base::{Row, SqlResult};
+use sql_error::SqlResult;
 use std::sync::Arc;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 

@@ -7,7 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use datum::Datum;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation, Result};
+use expr::{EvalResult, Invocation, Result};
+use sql_error::SqlError;
 
 /// Of the data in one line of 76 characters.
 const LINE_BYTES: usize = 57;
@@ -35,12 +36,12 @@ fn armor(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     if args.len() == 3 {
         let (keys, values) = (array(args, 1)?, array(args, 2)?);
         if keys.dims.len() > 1 || values.dims.len() > 1 || keys.len() != values.len() {
-            return Err(ExprError::new("2202E", "mismatched array dimensions"));
+            return Err(SqlError::new("2202E", "mismatched array dimensions"));
         }
         for (key, value) in keys.items.iter().zip(&values.items) {
             let (key, value) = (header_part(key, "key")?, header_part(value, "value")?);
             if key.contains(": ") {
-                return Err(ExprError::invalid_parameter("header key must not contain \": \""));
+                return Err(SqlError::invalid_parameter("header key must not contain \": \""));
             }
             check_bytes(out.len() + key.len() + value.len())?;
             out.extend([key, ": ", value, "\n"]);
@@ -59,7 +60,7 @@ fn armor(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 fn header_part<'a>(item: &'a Datum, noun: &str) -> Result<&'a str> {
     let forbidden = match item.as_str() {
         None => {
-            return Err(ExprError::new(
+            return Err(SqlError::new(
                 "22004",
                 format!("null value not allowed for header {noun}"),
             ));
@@ -68,7 +69,7 @@ fn header_part<'a>(item: &'a Datum, noun: &str) -> Result<&'a str> {
         Some(part) if part.contains('\n') => "newlines",
         Some(part) => return Ok(part),
     };
-    Err(ExprError::invalid_parameter(format!("header {noun} must not contain {forbidden}")))
+    Err(SqlError::invalid_parameter(format!("header {noun} must not contain {forbidden}")))
 }
 
 fn dearmor(armored: &str) -> Option<Vec<u8>> {
@@ -98,6 +99,6 @@ fn checksum(data: &[u8]) -> String {
     STANDARD.encode(&CRC.checksum(data).to_be_bytes()[1..])
 }
 
-fn corrupt_armor() -> ExprError {
+fn corrupt_armor() -> SqlError {
     failure("Corrupt ascii-armor")
 }

@@ -24,8 +24,8 @@ mod public_key;
 mod raw;
 mod session_key;
 
-use expr::ExprError;
 use expr::registry::Registry;
+use sql_error::SqlError;
 
 /// The data that a library gets between two checks for cancellation. A multiple of every cipher's block.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -40,12 +40,12 @@ pub(crate) fn register(r: &mut Registry) {
 }
 
 /// 39000, which pgcrypto raises for nearly every failure.
-fn failure(message: impl Into<String>) -> ExprError {
-    ExprError::new("39000", message)
+fn failure(message: impl Into<String>) -> SqlError {
+    SqlError::new("39000", message)
 }
 
 /// One error for all that can be wrong with a message, so that it tells an attacker nothing about the plain text.
-fn corrupt() -> ExprError {
+fn corrupt() -> SqlError {
     failure("Wrong key or corrupt data")
 }
 

@@ -1,7 +1,8 @@
 //! The options of the `pgp_` functions: `cipher-algo=aes256, compress-algo=1`.
 
 use super::failure;
-use expr::{ExprError, Result};
+use expr::Result;
+use sql_error::SqlError;
 
 /// Algorithms are held by their numbers in OpenPGP.
 pub(super) struct Options {
@@ -86,6 +87,6 @@ fn digest(name: &str) -> Result<u8> {
     })
 }
 
-fn illegal() -> ExprError {
+fn illegal() -> SqlError {
     failure("Illegal argument to function")
 }

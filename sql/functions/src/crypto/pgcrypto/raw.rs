@@ -6,7 +6,8 @@ use crate::args::{bytes, text};
 use datum::Datum;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
-use expr::{EvalResult, ExprError, Invocation};
+use expr::{EvalResult, Invocation};
+use sql_error::SqlError;
 
 pub(super) fn register(r: &mut Registry) {
     r.strict("encrypt(bytea, bytea, text) bytea", transform);
@@ -18,7 +19,7 @@ pub(super) fn register(r: &mut Registry) {
 fn transform(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (name, scheme) = (call.bound.def.name, text(args, args.len() - 1)?);
     let (algorithm, mode, is_padded) = parse(&scheme.to_ascii_lowercase())
-        .map_err(|why| ExprError::invalid_parameter(format!("Cannot use \"{scheme}\": {why}")))?;
+        .map_err(|why| SqlError::invalid_parameter(format!("Cannot use \"{scheme}\": {why}")))?;
     let cipher = Cipher::new(algorithm, bytes(args, 1)?)?;
     let iv: &[u8] = if args.len() == 4 { bytes(args, 2)? } else { &[] };
     let (mut data, size) = (bytes(args, 0)?.to_vec(), cipher.block_bytes());

@@ -6,8 +6,9 @@ use crate::formatting::template::{Piece, is_name, pieces};
 use datum::Datum;
 use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_SECOND};
-use expr::{ExprError, Result};
+use expr::Result;
 use metering::Metered;
+use sql_error::SqlError;
 
 const SEPARATORS: &str = "-./,':; ";
 /// The largest time zone offset, in seconds.
@@ -48,7 +49,7 @@ impl StandardTemplate {
         let found = self.fields(input)?;
         let offset = i32::try_from(found.offset().unwrap_or(0)).ok();
         let offset = offset.filter(|offset| offset.abs() <= OFFSET_MAX).ok_or_else(|| {
-            ExprError::new("22009", format!("time zone displacement out of range: \"{input}\""))
+            SqlError::new("22009", format!("time zone displacement out of range: \"{input}\""))
         })?;
         let timestamp = || -> Result<i64> {
             let local = datetime::date_to_timestamp(found.date(input)?)?;
@@ -110,10 +111,10 @@ fn is_zone(key: &str) -> bool {
     matches!(key, "TZH" | "TZM" | "OF" | "TZ" | "tz")
 }
 
-fn too_short() -> ExprError {
+fn too_short() -> SqlError {
     invalid("input string is too short for datetime format")
 }
 
-fn invalid(message: impl Into<String>) -> ExprError {
-    ExprError::new("22007", message)
+fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new("22007", message)
 }

@@ -2,8 +2,9 @@
 
 use super::subjects::Subject;
 use datum::{Datum, TypeContext};
-use expr::{EvalContext, ExprError, SessionFacts};
+use expr::{EvalContext, SessionFacts};
 use metering::{Counting, Gauge, OutOfMemory, balance};
+use sql_error::SqlError;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -68,7 +69,7 @@ impl SessionFacts for Session {
         let (mut checks, now) = (self.0.lock().unwrap(), processor_time());
         *checks =
             Checks { left: checks.left - 1, last: now, deaf: checks.deaf.max(now - checks.last) };
-        if checks.left < 0 { Err(ExprError::new("57014", "cancelled")) } else { Ok(()) }
+        if checks.left < 0 { Err(SqlError::new("57014", "cancelled")) } else { Ok(()) }
     }
 
     fn sleep(&self, _: Duration) -> expr::Result<()> {

@@ -1,12 +1,13 @@
 //! Everything that computes with a user's values, taken from the registry, the list of types and the table of casts.
 
 use super::samples::Source;
-use datum::{ColumnType, Datum, DatumError, SqlType};
+use datum::{ColumnType, Datum, SqlType};
 use expr::registry::{all_functions, all_operators};
 use expr::{
     ArgPattern, BoundCast, BoundFunction, CoercionContext, EvalContext, Expr, FuncRef,
     FunctionKind, cast, sql_json,
 };
+use sql_error::SqlError;
 
 type Call = Box<dyn Fn(&[Datum], &EvalContext<'_>) -> expr::Result<()> + Send + Sync>;
 
@@ -78,7 +79,7 @@ fn input_and_output(ty: &SqlType) -> [Subject; 3] {
                 Ok(metering::bounded(0, || {
                     datum::binary::encode(&args[0], &output.ty, &mut Vec::new());
                     datum::text::format(&args[0], &output.ty, ctx.types, &mut String::new());
-                    Ok::<_, DatumError>(())
+                    Ok::<_, SqlError>(())
                 })?)
             }),
         ),

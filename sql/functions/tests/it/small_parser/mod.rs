@@ -1,7 +1,8 @@
 //! Operator precedence, literals, calls, casts, arrays and rows: enough SQL for one expression on one line.
 
 use datum::{ColumnType, SqlType};
-use expr::{CallOptions, Comparison, Expr, ExprError, ResolvedCall, Resolver, Result, Subscript};
+use expr::{CallOptions, Comparison, Expr, ResolvedCall, Resolver, Result, Subscript};
+use sql_error::SqlError;
 
 pub fn parse(text: &str, resolver: &Resolver<'_>) -> Result<Expr> {
     let tokens = tokenize(text);
@@ -376,7 +377,7 @@ impl Parser<'_> {
             }
             _ => match self.resolver.resolve_function(word, args, &options)? {
                 ResolvedCall::Scalar(expr) => Ok(expr),
-                other => Err(ExprError::internal(format!("not scalar: {other:?}"))),
+                other => Err(SqlError::internal(format!("not scalar: {other:?}"))),
             },
         }
     }

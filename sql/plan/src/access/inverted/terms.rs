@@ -51,7 +51,7 @@ pub fn terms_of(
             vec![Interval::of(value).map(Interval::term).unwrap_or_default()]
         }
         _ => {
-            return Err(expr::ExprError::new(
+            return Err(sql_error::SqlError::new(
                 "XX000",
                 format!("a value of type {ty} has no {class:?} terms"),
             ));

@@ -10,7 +10,7 @@ use executor::ddl;
 use executor::execution::ExecContext;
 use schema_changes::CatalogUpdate;
 use schema_changes::private::SchemaLocks;
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// Bound and never run: it makes the session begin a statement as for a schema change.

@@ -12,7 +12,7 @@ use core_domain::{
     ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
     StatementMode, TableId, Timestamp, TxnOptions, WaitPolicy,
 };
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -29,7 +29,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use datum::SqlType;
 use plan::{DdlPlan, Plan, Planned, RelationUse};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::locks::TableLockMode;

@@ -12,7 +12,7 @@ use plan::keys::key_column;
 use plan::optimize::Tables;
 use plan::physical::{Division, Join, JoinType, Node, Op, Read};
 use serde::{Deserialize, Serialize};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::sync::Arc;
 
 /// If more rows than these share a value, aligning would unbalance the workers, and have them read ranges that are far away.

@@ -23,7 +23,8 @@ use executor::execution::{ExecContext, QueryContext};
 use futures::TryStreamExt;
 use plan::physical::{Node, Op};
 use plan::stack::with_stack;
-use sql_base::{SqlError, SqlResult, memory};
+use sql_base::memory;
+use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -17,7 +17,7 @@ use datum::TypeContext;
 use executor::profile::Actual;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::collections::BTreeMap;
 
 /// The classes of SQLSTATEs that are about a node, and not about the query or its rows.

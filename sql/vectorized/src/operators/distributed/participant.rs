@@ -26,7 +26,7 @@ use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use plan::physical::{Division, Exchange, Node, Op, Routing};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;

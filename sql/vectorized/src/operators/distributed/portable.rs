@@ -9,7 +9,7 @@ use expr::EvalContext;
 use plan::physical::{Node, Op};
 use plan::stack::with_stack;
 use sha2::{Digest, Sha256};
-use sql_base::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
 /// A copy of the operator that needs no session, with the same inputs. `None` if there can be none.

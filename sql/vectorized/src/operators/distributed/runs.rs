@@ -11,7 +11,7 @@ use executor::execution::ExecContext;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use plan::physical::Node;
-use sql_base::SqlError;
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;

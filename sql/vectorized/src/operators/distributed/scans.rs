@@ -13,7 +13,7 @@ use executor::execution::{ExecContext, between, cut_at};
 use plan::Access;
 use plan::optimize::Tables;
 use plan::physical::{Division, Node, Read};
-use sql_base::SqlResult;
+use sql_error::SqlResult;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;

@@ -85,7 +85,7 @@ fn json_serialize(binder: &mut Binder<'_>, ast: &Ast, json: &JsonCall, pos: Pos)
         let name = to.ty.name();
         let message = format!("cannot use type {name} in RETURNING clause of JSON_SERIALIZE()");
         let error = binder.error("42804", message, pos);
-        return Err(error.hint("Try returning a string type or bytea."));
+        return Err(error.with_hint("Try returning a string type or bytea."));
     }
     json_output(binder, value, Some(to), pos)
 }

@@ -8,8 +8,9 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::sql_json::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
 use expr::{CoercionContext, Expr};
+use sql_error::SqlError;
+use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, JsonCall, JsonClauses, JsonFallback, JsonFormat, Pos};
-use syntax::{PlanError, Result};
 
 /// A query function or a column, before its clauses are bound.
 pub(super) struct PathSite<'s> {
@@ -113,7 +114,7 @@ pub(super) fn json_path_result(
         && matches!(&value, Expr::Cast { cast, .. } if cast.checks_domain())
     {
         let feature = "a SQL/JSON result of a domain with constraints without ERROR ON ERROR";
-        return Err(PlanError::unsupported(feature).at(at));
+        return Err(SqlError::unsupported(feature).at(at));
     }
     Ok(value)
 }
@@ -141,7 +142,7 @@ fn json_fallback(
             PathFunction::Query => "ERROR, NULL, EMPTY ARRAY, EMPTY OBJECT, or DEFAULT expression",
         };
         let error = binder.error("42601", format!("invalid {clause} behavior"), pos);
-        return Err(error.detail(format!("Only {allowed} is allowed here.")));
+        return Err(error.with_detail(format!("Only {allowed} is allowed here.")));
     }
     let Some(ast) = default.map(|at| &call.args[at].value) else { return Ok(None) };
     let (value, _) = collated(binder, |b| bind_expr(b, ast))?;

@@ -9,11 +9,12 @@ use datum::{ColumnType, SqlType};
 use expr::Expr;
 use expr::sql_json::{Behavior, table_function};
 use plan::{Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource};
+use sql_error::SqlError;
 use std::collections::HashSet;
+use syntax::Result;
 use syntax::ast::{Call, JsonCall, JsonKind, JsonRows, Pos};
-use syntax::{PlanError, Result};
 
-pub(crate) fn misplaced_json_table(binder: &Binder<'_>, pos: Pos) -> PlanError {
+pub(crate) fn misplaced_json_table(binder: &Binder<'_>, pos: Pos) -> SqlError {
     binder.error("42601", "JSON_TABLE must be an item of FROM by itself", pos)
 }
 
@@ -33,7 +34,7 @@ pub(crate) fn json_table(
         Some(own) if own.behavior == Behavior::EmptyArray => false,
         Some(own) if own.behavior == Behavior::Error => true,
         Some(own) => {
-            return Err(binder.error("42601", "invalid ON ERROR behavior", own.pos).detail(
+            return Err(binder.error("42601", "invalid ON ERROR behavior", own.pos).with_detail(
                 "Only EMPTY [ ARRAY ] or ERROR is allowed in the top-level ON ERROR clause.",
             ));
         }

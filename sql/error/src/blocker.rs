@@ -1,6 +1,6 @@
 //! How health reports the error that stops a background service.
 
-use crate::{About, SqlError};
+use crate::error::{About, SqlError};
 use core_domain::services::{Blocker, ToBlocker};
 
 impl ToBlocker for SqlError {

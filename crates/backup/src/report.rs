@@ -1,10 +1,8 @@
-//! The SQLSTATEs and hints for the errors of libraries that know no SQL.
+//! The SQLSTATEs and hints with which a statement reports the errors of this crate.
 
-use crate::error::SqlError;
-use backup::{BackupError, format_time};
+use crate::{BackupError, format_time};
 use encryption::EncryptionError;
-use expr::ExprError;
-use vector_tree::Damaged;
+use sql_error::SqlError;
 
 /// Marks the errors about a missing or damaged file of a backup.
 pub const VERIFY_HINT: &str =
@@ -50,33 +48,5 @@ impl From<BackupError> for SqlError {
                     .with_hint(hint)
             }
         }
-    }
-}
-
-impl From<login::Error> for SqlError {
-    fn from(error: login::Error) -> Self {
-        Self::new(if error.is_unsupported { "0A000" } else { "22023" }, error.message)
-    }
-}
-
-impl From<pgstream::Error> for SqlError {
-    fn from(error: pgstream::Error) -> Self {
-        Self::new(error.sqlstate, error.message)
-    }
-}
-
-impl From<Damaged> for SqlError {
-    fn from(_: Damaged) -> Self {
-        Self::new("XX002", "a vector index is damaged")
-            .with_hint("Drop the index, and create it again.")
-    }
-}
-
-impl From<SqlError> for ExprError {
-    fn from(error: SqlError) -> Self {
-        let mut own = ExprError::new(error.sqlstate.clone(), error.message.clone());
-        own.detail.clone_from(&error.detail);
-        own.hint.clone_from(&error.hint);
-        own
     }
 }

@@ -1,0 +1,27 @@
+//! SQLSTATEs, named after PostgreSQL's conditions.
+
+pub const PROTOCOL_VIOLATION: &str = "08P01";
+pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
+pub const DATA_EXCEPTION: &str = "22000";
+pub const STRING_DATA_RIGHT_TRUNCATION: &str = "22001";
+pub const NUMERIC_VALUE_OUT_OF_RANGE: &str = "22003";
+pub const INVALID_DATETIME_FORMAT: &str = "22007";
+pub const DATETIME_FIELD_OVERFLOW: &str = "22008";
+pub const INVALID_TIME_ZONE_DISPLACEMENT: &str = "22009";
+pub const DIVISION_BY_ZERO: &str = "22012";
+pub const INTERVAL_FIELD_OVERFLOW: &str = "22015";
+pub const INVALID_ARGUMENT_FOR_LOGARITHM: &str = "2201E";
+pub const INVALID_ARGUMENT_FOR_POWER: &str = "2201F";
+pub const CHARACTER_NOT_IN_REPERTOIRE: &str = "22021";
+pub const INVALID_PARAMETER_VALUE: &str = "22023";
+pub const STRING_DATA_LENGTH_MISMATCH: &str = "22026";
+pub const ARRAY_SUBSCRIPT_ERROR: &str = "2202E";
+pub const INVALID_TEXT_REPRESENTATION: &str = "22P02";
+pub const INVALID_BINARY_REPRESENTATION: &str = "22P03";
+pub const UNTRANSLATABLE_CHARACTER: &str = "22P05";
+pub const SYNTAX_ERROR: &str = "42601";
+pub const UNDEFINED_OBJECT: &str = "42704";
+pub const DATATYPE_MISMATCH: &str = "42804";
+pub const OUT_OF_MEMORY: &str = "53200";
+pub const PROGRAM_LIMIT_EXCEEDED: &str = "54000";
+pub const DATA_CORRUPTED: &str = "XX001";
