@@ -6,7 +6,7 @@ use crate::descriptor::index_method::{
 };
 use crate::{Catalog, IndexDescriptor, IndexKind, Result, TableDescriptor};
 use datum::{ColumnType, SqlType, memcmp};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Checks the method, classes and exclusion operators of `index`, sets its kind, and removes the classes that are
 /// defaults. Returns the text of a warning if no query can use the index.
@@ -38,7 +38,7 @@ pub fn settle_index(
         if terms[at] == TermClass::Array && !memcmp::is_indexable(ty) {
             let element = ty.element_type().unwrap_or_else(|| ty.clone());
             let message = format!("could not identify a comparison function for type {element}");
-            return Err(SqlError::new("42883", message));
+            return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message));
         }
         if let Some(operator) = index.exclusion.get(at) {
             check_exclusion(operator.sql(), &index.method, terms[at], ty)?;
@@ -76,7 +76,7 @@ fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool
             || extension_of_method(method).is_some_and(|name| !has_extension(name)) =>
         {
             return Err(SqlError::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("access method \"{method}\" does not exist"),
             ));
         }
@@ -90,7 +90,10 @@ fn check_abilities(index: &IndexDescriptor, has_extension: impl Fn(&str) -> bool
         _ if index.columns.iter().any(|key| key.nulls_first) => "NULLS FIRST/LAST options",
         _ => return Ok(()),
     };
-    Err(SqlError::new("0A000", format!("access method \"{method}\" does not support {lacking}")))
+    Err(SqlError::new(
+        sqlstate::FEATURE_NOT_SUPPORTED,
+        format!("access method \"{method}\" does not support {lacking}"),
+    ))
 }
 
 fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType) -> Result<()> {
@@ -107,14 +110,15 @@ fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType)
         ("<>", TermClass::Scalar) if method == "gist" => Ok(()),
         ("-|-", TermClass::Interval) if is_range => Ok(()),
         (_, TermClass::Opaque) if ty.is_late() => Err(unsupported()),
-        ("&&", _) if !has_overlap => {
-            Err(SqlError::new("42883", format!("operator does not exist: {ty} && {ty}")))
-        }
+        ("&&", _) if !has_overlap => Err(SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("operator does not exist: {ty} && {ty}"),
+        )),
         ("&&" | "<>", _) => {
             let message = format!(
                 "operator {operator}({ty},{ty}) is not a member of the index's operator family"
             );
-            Err(SqlError::new("42809", message))
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
         }
         _ => Err(unsupported()),
     }
@@ -129,7 +133,7 @@ pub fn check_indexable(ty: &ColumnType) -> Result<()> {
         );
         let hint = "You must specify an operator class for the index or define a default operator \
                     class for the data type.";
-        return Err(SqlError::new("42704", what).with_hint(hint));
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, what).with_hint(hint));
     }
     if !datum::memcmp::is_indexable(&ty.ty) {
         let what = format_args!("an index on a column of type {}", ty.ty.name());

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use core_domain::placement::{Localities, Rule};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub const REPLICATION_FACTOR: &str = "replication_factor";
 pub const REPLICATION_FACTORS: &[&str] = &["1", "3", "5", "7"];
@@ -20,7 +20,10 @@ pub fn is_placement(name: &str) -> bool {
 /// 22023 if `name` is part of a rule, and cannot have this value.
 pub fn check(name: &str, value: &str) -> Result<()> {
     apply(&mut Rule::anywhere(1), name, value).map_err(|reason| {
-        SqlError::new("22023", format!("invalid value for parameter \"{name}\": {reason}"))
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("invalid value for parameter \"{name}\": {reason}"),
+        )
     })
 }
 

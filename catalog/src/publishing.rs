@@ -2,7 +2,7 @@
 
 use crate::descriptor::publication::{Action, Listing, Publication};
 use crate::{Catalog, ColumnDescriptor, Oid, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
 
@@ -126,9 +126,11 @@ pub fn publishes(catalog: &Catalog, table: &TableDescriptor, action: Action) -> 
     if let Some(flaw) =
         routes.find_map(|route| route.flaw(table, identity.as_deref().unwrap_or_default()))
     {
-        return Err(
-            SqlError::new("42P10", format!("cannot {verb} table \"{name}\"")).with_detail(flaw)
-        );
+        return Err(SqlError::new(
+            sqlstate::INVALID_COLUMN_REFERENCE,
+            format!("cannot {verb} table \"{name}\""),
+        )
+        .with_detail(flaw));
     }
     if identity.is_none() {
         let message = format!(
@@ -136,7 +138,9 @@ pub fn publishes(catalog: &Catalog, table: &TableDescriptor, action: Action) -> 
             action.word()
         );
         let hint = format!("To enable {doing} the table, set REPLICA IDENTITY using ALTER TABLE.");
-        return Err(SqlError::new("55000", message).with_hint(hint));
+        return Err(
+            SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(hint)
+        );
     }
     Ok(true)
 }

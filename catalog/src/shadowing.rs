@@ -22,7 +22,7 @@ use crate::descriptor::table_options;
 use crate::{Catalog, Oid, Result, Rights, SystemSchema};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
 
@@ -138,7 +138,9 @@ impl NameScope<'_> {
             let hint = format!(
                 "Write the schema before the name if the two have different schemas, rename {object}, or {remedy}."
             );
-            Err(SqlError::new("42725", message).with_detail(detail).with_hint(hint))
+            Err(SqlError::new(sqlstate::AMBIGUOUS_FUNCTION, message)
+                .with_detail(detail)
+                .with_hint(hint))
         };
         let pg_catalog = SystemSchema::PgCatalog;
         if self.search_path.iter().any(|name| name == pg_catalog.name())
@@ -193,6 +195,7 @@ fn is_absent_type(name: &str) -> bool {
 /// 22023.
 pub fn trust_mark(value: &str) -> Result<String> {
     let message = format!("parameter \"{TRUSTED_OWNER}\" requires a Boolean value");
-    let is_on = table_options::boolean(value).ok_or_else(|| SqlError::new("22023", message))?;
+    let is_on = table_options::boolean(value)
+        .ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))?;
     Ok(if is_on { "on" } else { "off" }.to_owned())
 }

@@ -6,7 +6,7 @@
 use crate::{Oid, Result};
 use core_domain::TableId;
 use datum::defined::ARRAY_OID_OFFSET;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,8 +48,11 @@ impl TemporaryIds {
 
     pub fn storage(&self) -> Result<TableId> {
         let number = self.tables.fetch_add(1, Ordering::Relaxed).try_into().map_err(|_| {
-            SqlError::new("54000", "this node has used up its numbers for temporary tables")
-                .with_hint("Restart the node.")
+            SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "this node has used up its numbers for temporary tables",
+            )
+            .with_hint("Restart the node.")
         })?;
         Ok(TableId::new(self.group, number))
     }

@@ -11,6 +11,7 @@ use frontend::Body;
 use login::{Method, OAuth, Transport};
 use pgwire::messages::startup::Authentication as Answer;
 use sql::{ConnectParams, RuledLogin, SqlError};
+use sql_error::sqlstate;
 
 const OAUTH_MECHANISM: &str = "OAUTHBEARER";
 
@@ -103,7 +104,10 @@ async fn bearer(
     let token =
         token_of(&response).ok_or_else(|| protocol_violation("malformed OAUTHBEARER message"))?;
     let checked = match token {
-        "" => Err(SqlError::fatal("28000", "an OAuth bearer token is required")),
+        "" => Err(SqlError::fatal(
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+            "an OAuth bearer token is required",
+        )),
         _ => login.check_token(oauth, token).await,
     };
     if checked.is_err() {

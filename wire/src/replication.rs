@@ -10,6 +10,7 @@ use frontend::Formats;
 use futures::FutureExt;
 use pgstream::{Feedback, Frame};
 use sql::{ChangeStream, Reply, SqlError};
+use sql_error::sqlstate;
 use std::io::{Error, ErrorKind};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -68,7 +69,7 @@ impl Connection {
                     b'X' => return Err(Error::from(ErrorKind::UnexpectedEof).into()),
                     tag => {
                         return Err(SqlError::fatal(
-                            "08P01",
+                            sqlstate::PROTOCOL_VIOLATION,
                             format!("invalid standby message type {tag:#04x}"),
                         )
                         .into());

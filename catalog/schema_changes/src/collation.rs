@@ -4,7 +4,7 @@ use crate::dependency::Object;
 use crate::{CatalogChange, DropBehavior, removal};
 use catalog::collation::{CollationDescriptor, Locale};
 use catalog::{Oid, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// A statement about collations.
 #[derive(Clone, Debug)]
@@ -35,9 +35,13 @@ pub fn change_collation(change: &mut CatalogChange, action: &CollationChange) ->
             if change.catalog.collation_in(*schema, name).is_some() {
                 let message = format!("collation \"{name}\" already exists");
                 if !if_not_exists {
-                    return Err(SqlError::new("42710", message));
+                    return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
                 }
-                change.notices_push("42710", format!("{message}, skipping"), None);
+                change.notices_push(
+                    sqlstate::DUPLICATE_OBJECT,
+                    format!("{message}, skipping"),
+                    None,
+                );
                 return Ok(());
             }
             let (oid, database, owner) = (change.allocate_oid(), change.database, change.role);
@@ -82,7 +86,7 @@ fn expect_free_collation(change: &CatalogChange, schema: Oid, name: &str) -> Res
     }
     let schema = change.catalog.schema_name(schema).unwrap_or_default();
     Err(SqlError::new(
-        "42710",
+        sqlstate::DUPLICATE_OBJECT,
         format!("collation \"{name}\" already exists in schema \"{schema}\""),
     ))
 }

@@ -5,7 +5,7 @@ use crate::{CatalogChange, publication};
 use catalog::deparse::{Names, qualified};
 use catalog::{ColumnId, Oid, Securable, expiry, statistics};
 use datum::keywords::quote_identifier;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// An object as messages name it: `constraint c on table t`.
 pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
@@ -86,8 +86,11 @@ pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
 /// The error for dropping an object that is a part of `whole`.
 pub(crate) fn required_by(change: &CatalogChange, part: Object, whole: Object) -> SqlError {
     let (part, whole) = (describe(change, part), describe(change, whole));
-    SqlError::new("2BP01", format!("cannot drop {part} because {whole} requires it"))
-        .with_hint(format!("You can drop {whole} instead."))
+    SqlError::new(
+        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+        format!("cannot drop {part} because {whole} requires it"),
+    )
+    .with_hint(format!("You can drop {whole} instead."))
 }
 
 /// A relation's name, qualified if the search path does not find it.

@@ -4,7 +4,7 @@ use crate::CatalogChange;
 use catalog::acl::{Acl, AclItem, DefaultAcl};
 use catalog::{ObjectKey, Oid, Privileges, Result, Rights, Securable, temporary};
 use datum::PgVersion;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::SecurableKind;
 
 /// A GRANT or REVOKE, without its objects.
@@ -246,8 +246,8 @@ fn apply(
 fn warn_of_shortfall(change: &mut CatalogChange, grant: &Grant, object: Securable, is_total: bool) {
     let amount = if is_total { "no" } else { "not all" };
     let (sqlstate, done) = match grant.is_revoke {
-        true => ("01006", "could be revoked"),
-        false => ("01007", "were granted"),
+        true => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
+        false => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
     };
     let mut name = format!("\"{}\"", change.catalog.describe(object).1);
     if let Securable::Column(oid, id) = object

@@ -4,7 +4,7 @@ use crate::CatalogChange;
 use catalog::builtin::class;
 use catalog::policy::PolicyDescriptor;
 use catalog::{Oid, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::PolicyCommand;
 
 /// # Errors
@@ -79,10 +79,16 @@ fn put_policy(
 ) -> Result<()> {
     match policy.command {
         PolicyCommand::Select | PolicyCommand::Delete if policy.with_check.is_some() => {
-            return Err(SqlError::new("42601", "WITH CHECK cannot be applied to SELECT or DELETE"));
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "WITH CHECK cannot be applied to SELECT or DELETE",
+            ));
         }
         PolicyCommand::Insert if policy.using.is_some() => {
-            return Err(SqlError::new("42601", "only WITH CHECK expression allowed for INSERT"));
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "only WITH CHECK expression allowed for INSERT",
+            ));
         }
         _ => {}
     }
@@ -90,7 +96,7 @@ fn put_policy(
     let Err(at) = policies.binary_search_by(|own| own.name.cmp(&policy.name)) else {
         let message =
             format!("policy \"{}\" for table \"{}\" already exists", policy.name, table.name);
-        return Err(SqlError::new("42710", message));
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
     };
     policies.insert(at, policy);
     change.put_table(table);
@@ -100,7 +106,7 @@ fn put_policy(
 fn position(table: &TableDescriptor, name: &str) -> Result<usize> {
     table.row_security.policies.iter().position(|own| own.name == name).ok_or_else(|| {
         SqlError::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("policy \"{name}\" for table \"{}\" does not exist", table.name),
         )
     })

@@ -6,7 +6,7 @@ use catalog::definitions::{Context, Definition};
 use catalog::publication::{Action, Listing, Publication, PublishedSchema};
 use catalog::{BoundSql, Catalog, ColumnId, Oid, Result, TableDescriptor, temporary, usage};
 use core_domain::{Key, Span};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 use syntax::schema::{ListEdit, ReplicaIdentity};
 
@@ -188,14 +188,20 @@ pub(crate) fn unpublish_schema(change: &mut CatalogChange, schema: Oid) -> Resul
 
 pub(crate) fn publication(change: &CatalogChange, oid: Oid) -> Result<Publication> {
     let found = change.catalog.publications_of(change.database).iter().find(|own| own.oid == oid);
-    found
-        .cloned()
-        .ok_or_else(|| SqlError::new("42704", format!("publication with OID {oid} does not exist")))
+    found.cloned().ok_or_else(|| {
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("publication with OID {oid} does not exist"),
+        )
+    })
 }
 
 fn free_publication_name(change: &CatalogChange, name: &str) -> Result<String> {
     match change.catalog.publication_named(change.database, name) {
-        Ok(_) => Err(SqlError::new("42710", format!("publication \"{name}\" already exists"))),
+        Ok(_) => Err(SqlError::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("publication \"{name}\" already exists"),
+        )),
         Err(_) => Ok(name.to_owned()),
     }
 }
@@ -208,7 +214,7 @@ fn edit_objects(
 ) -> Result<Publication> {
     if publication.has_all_tables {
         let message = format!("publication \"{}\" is defined as FOR ALL TABLES", publication.name);
-        return Err(SqlError::new("55000", message));
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     match edit {
         ListEdit::Add => add_objects(change, publication, objects),
@@ -231,7 +237,7 @@ fn add_objects(
     let duplicate = |kind: &str, name: &str| {
         let message =
             format!("{kind} \"{name}\" is already member of publication \"{}\"", publication.name);
-        Err(SqlError::new("42710", message))
+        Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message))
     };
     for new in &objects.tables {
         let mut table = change.edit_table(new.table)?;
@@ -256,7 +262,7 @@ fn add_objects(
         let name = change.catalog.schema_name(schema).unwrap_or_default();
         if change.catalog.schema(schema).is_none() || temporary::is_temporary(schema) {
             return Err(SqlError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("cannot add schema \"{name}\" to publication"),
             ));
         }
@@ -276,12 +282,12 @@ fn remove_objects(
     for old in &objects.tables {
         if old.filter.is_some() || !old.columns.is_empty() {
             let message = "cannot use a WHERE clause or a column list when removing a table from a publication";
-            return Err(SqlError::new("42601", message));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
         }
         let table = change.table(old.table)?;
         if table.listing(publication.oid).is_none() {
             return Err(SqlError::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("relation \"{}\" is not part of the publication", table.name),
             ));
         }
@@ -291,7 +297,7 @@ fn remove_objects(
         let Some(at) = publication.schemas.iter().position(|own| own.schema == schema) else {
             let name = change.catalog.schema_name(schema).unwrap_or_default();
             return Err(SqlError::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("tables from schema \"{name}\" are not part of the publication"),
             ));
         };
@@ -305,8 +311,11 @@ fn refuse_routines(change: &CatalogChange, table: &TableDescriptor, sql: &str) -
     let definition = Definition { sql, context: Context::Row(Some(table)) };
     let used = usage::objects_used(&change.catalog, table.database, definition, change.call_finder);
     if used.iter().any(|oid| change.catalog.routine(*oid).is_some()) {
-        return Err(SqlError::new("0A000", "invalid publication WHERE expression")
-            .with_detail("User-defined or built-in mutable functions are not allowed."));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "invalid publication WHERE expression",
+        )
+        .with_detail("User-defined or built-in mutable functions are not allowed."));
     }
     Ok(())
 }
@@ -328,7 +337,7 @@ fn check_listings(change: &CatalogChange, publication: &Publication) -> Result<(
         };
         let what = if has_list { "column list" } else { "publication WHERE clause" };
         return Err(SqlError::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             format!("cannot use {what} for relation \"{}\"", table.name),
         )
         .with_detail(why));
@@ -344,7 +353,7 @@ pub fn boolean_option(name: &str, value: &str) -> Result<bool> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "on" | "1" => Ok(true),
         "false" | "off" | "0" => Ok(false),
-        _ => Err(SqlError::new("42601", format!("{name} requires a Boolean value"))),
+        _ => Err(SqlError::new(sqlstate::SYNTAX_ERROR, format!("{name} requires a Boolean value"))),
     }
 }
 
@@ -360,7 +369,7 @@ fn with_options(mut publication: Publication, options: &[(String, String)]) -> R
     for (name, value) in options {
         let invalid = |value: &str| {
             SqlError::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("unrecognized value for publication option \"{name}\": \"{value}\""),
             )
         };
@@ -384,7 +393,7 @@ fn with_options(mut publication: Publication, options: &[(String, String)]) -> R
             ("publish_generated_columns", _) => return Err(invalid(value)),
             _ => {
                 return Err(SqlError::new(
-                    "42601",
+                    sqlstate::SYNTAX_ERROR,
                     format!("unrecognized publication parameter: \"{name}\""),
                 ));
             }
@@ -400,13 +409,13 @@ fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
             table.column_named(name).ok_or_else(|| SqlError::no_column(name, &table.name))?;
         if column.is_virtual() {
             return Err(SqlError::new(
-                "42P10",
+                sqlstate::INVALID_COLUMN_REFERENCE,
                 format!("cannot use virtual generated column \"{name}\" in a publication"),
             ));
         }
         if !ids.insert(column.id) {
             return Err(SqlError::new(
-                "42710",
+                sqlstate::DUPLICATE_OBJECT,
                 format!("duplicate column \"{name}\" in publication column list"),
             ));
         }
@@ -417,16 +426,16 @@ fn column_ids(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
 fn identity_index(table: &TableDescriptor, name: &str) -> Result<Oid> {
     let Some(index) = table.indexes.iter().find(|own| own.name == name) else {
         return Err(SqlError::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("index \"{name}\" for table \"{}\" does not exist", table.name),
         ));
     };
     let flaws = [
-        (!index.is_declared_unique(), "42809", "non-unique"),
-        (table.is_deferrable(index), "0A000", "non-immediate"),
-        (!index.expressions.is_empty(), "0A000", "expression"),
-        (index.predicate.is_some(), "0A000", "partial"),
-        (!index.is_valid(), "0A000", "invalid"),
+        (!index.is_declared_unique(), sqlstate::WRONG_OBJECT_TYPE, "non-unique"),
+        (table.is_deferrable(index), sqlstate::FEATURE_NOT_SUPPORTED, "non-immediate"),
+        (!index.expressions.is_empty(), sqlstate::FEATURE_NOT_SUPPORTED, "expression"),
+        (index.predicate.is_some(), sqlstate::FEATURE_NOT_SUPPORTED, "partial"),
+        (!index.is_valid(), sqlstate::FEATURE_NOT_SUPPORTED, "invalid"),
     ];
     if let Some((_, sqlstate, kind)) = flaws.into_iter().find(|(applies, ..)| *applies) {
         return Err(SqlError::new(
@@ -436,7 +445,7 @@ fn identity_index(table: &TableDescriptor, name: &str) -> Result<Oid> {
     }
     match index.key_columns().filter_map(|id| table.column(id)).find(|column| !column.not_null) {
         Some(column) => Err(SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!(
                 "index \"{name}\" cannot be used as replica identity because column \"{}\" is nullable",
                 column.name

@@ -4,7 +4,7 @@ use crate::{CatalogChange, describe, grant};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::routine::{Parameter, RoutineDescriptor, RoutineKind};
 use catalog::{ObjectKey, Oid, Result, Securable};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// # Errors
 /// 42723 if the signature is taken; 42809 or 42P13 for a replacement that would break existing calls.
@@ -29,11 +29,11 @@ pub fn create_routine(
     };
     if old.is_syntax() {
         let message = format!("{} {} already exists", old.kind.word(), old.name);
-        return Err(SqlError::new("42723", message));
+        return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
     }
     if !or_replace {
         let message = format!("function \"{}\" already exists with same argument types", new.name);
-        return Err(SqlError::new("42723", message));
+        return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
     }
     check_same_kind(old, &new)?;
     check_replacement(old, &new).map_err(|error| {
@@ -57,7 +57,12 @@ pub fn alter_routine(
     oid: Oid,
     alter: impl FnOnce(&mut RoutineDescriptor),
 ) -> Result<()> {
-    let missing = || SqlError::new("42883", format!("function with OID {oid} does not exist"));
+    let missing = || {
+        SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function with OID {oid} does not exist"),
+        )
+    };
     let mut routine = RoutineDescriptor::clone(change.catalog.routine(oid).ok_or_else(missing)?);
     let owner = routine.owner;
     alter(&mut routine);
@@ -71,7 +76,7 @@ pub fn alter_routine(
         let (name, types) = (&routine.name, types.join(", "));
         let schema = change.catalog.schema_name(routine.schema).unwrap_or_default();
         let message = format!("function {name}({types}) already exists in schema \"{schema}\"");
-        return Err(SqlError::new("42723", message));
+        return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
     }
     if routine.owner != owner {
         grant::transfer_acls(change, Securable::Routine(oid), routine.owner);
@@ -108,13 +113,13 @@ fn check_same_kind(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<(
         RoutineKind::Operator(_) => "an operator",
         RoutineKind::Cast(_) => "a cast",
     };
-    Err(SqlError::new("42809", "cannot change routine kind")
+    Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, "cannot change routine kind")
         .with_detail(format!("\"{}\" is {kind}.", old.name)))
 }
 
 fn check_replacement(old: &RoutineDescriptor, new: &RoutineDescriptor) -> Result<()> {
     const RETURN_TYPE: &str = "cannot change return type of existing function";
-    let invalid = |message: &str| SqlError::new("42P13", message);
+    let invalid = |message: &str| SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message);
     if (old.returns.oid(), old.returns_set) != (new.returns.oid(), new.returns_set) {
         return Err(invalid(match old.is_procedure() {
             true => "cannot change whether a procedure has output parameters",

@@ -5,7 +5,7 @@ use catalog::naming::{free_name, joined};
 use catalog::statistics_object::{StatisticsKind, StatisticsObject};
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, ColumnId, Oid, Result, TableDescriptor, statistics};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// PostgreSQL's limit for one object.
 const COLUMNS_MAX: usize = 8;
@@ -100,9 +100,9 @@ fn create_statistics(change: &mut CatalogChange, new: &NewStatistics) -> Result<
     if is_taken(&name) {
         let message = format!("statistics object \"{name}\" already exists");
         if !new.if_not_exists {
-            return Err(SqlError::new("42710", message));
+            return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
         }
-        change.notices_push("42710", format!("{message}, skipping"), None);
+        change.notices_push(sqlstate::DUPLICATE_OBJECT, format!("{message}, skipping"), None);
         return Ok(());
     }
     expect_statistics_schema(change, &table, new.schema, &name)?;
@@ -115,7 +115,10 @@ fn create_statistics(change: &mut CatalogChange, new: &NewStatistics) -> Result<
 
 fn alter_statistics(change: &mut CatalogChange, oid: Oid, action: &AlterStatistics) -> Result<()> {
     let (table, old) = statistics::statistics_object(&change.catalog, oid).ok_or_else(|| {
-        SqlError::new("42704", format!("statistics object with OID {oid} does not exist"))
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("statistics object with OID {oid} does not exist"),
+        )
     })?;
     let mut new = old.clone();
     match action {
@@ -133,7 +136,7 @@ fn alter_statistics(change: &mut CatalogChange, oid: Oid, action: &AlterStatisti
         let (name, schema) = (&new.name, change.catalog.schema_name(new.schema));
         let schema = schema.unwrap_or_default();
         let message = format!("statistics object \"{name}\" already exists in schema \"{schema}\"");
-        return Err(SqlError::new("42710", message));
+        return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
     }
     let mut table = change.edit_table(table.oid)?;
     table.statistics.retain(|own| own.oid != oid);
@@ -153,7 +156,7 @@ fn expect_statistics_schema(
         (true, true) => Ok(()),
         (false, false) => change.expect_schema(schema, name),
         _ => Err(SqlError::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             "a statistics object and its table must both be temporary or both be permanent",
         )),
     }
@@ -162,12 +165,15 @@ fn expect_statistics_schema(
 fn columns_of(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>> {
     if names.len() > COLUMNS_MAX {
         let message = format!("cannot have more than {COLUMNS_MAX} columns in statistics");
-        return Err(SqlError::new("54011", message));
+        return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
     let mut columns = Vec::new();
     for name in names {
         let Some((_, column)) = table.column_named(name) else {
-            return Err(SqlError::new("42703", format!("column \"{name}\" does not exist")));
+            return Err(SqlError::new(
+                sqlstate::UNDEFINED_COLUMN,
+                format!("column \"{name}\" does not exist"),
+            ));
         };
         if !column.ty.ty.has_equality() {
             let message = format!(
@@ -175,16 +181,22 @@ fn columns_of(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
                  default btree operator class",
                 column.ty.name()
             );
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         columns.push(column.id);
     }
     if columns.len() < 2 {
-        return Err(SqlError::new("42P17", "extended statistics require at least 2 columns"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "extended statistics require at least 2 columns",
+        ));
     }
     columns.sort_unstable();
     if columns.windows(2).any(|pair| pair[0] == pair[1]) {
-        return Err(SqlError::new("42701", "duplicate column name in statistics definition"));
+        return Err(SqlError::new(
+            sqlstate::DUPLICATE_COLUMN,
+            "duplicate column name in statistics definition",
+        ));
     }
     Ok(columns)
 }
@@ -192,7 +204,10 @@ fn columns_of(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>
 fn kinds_of(words: &[String]) -> Result<Vec<StatisticsKind>> {
     let mut kinds = StatisticsKind::ALL.to_vec();
     if let Some(word) = words.iter().find(|word| kinds.iter().all(|own| own.word() != *word)) {
-        return Err(SqlError::new("42601", format!("unrecognized statistics kind \"{word}\"")));
+        return Err(SqlError::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("unrecognized statistics kind \"{word}\""),
+        ));
     }
     kinds.retain(|own| words.is_empty() || words.iter().any(|word| word == own.word()));
     Ok(kinds)

@@ -8,7 +8,7 @@ use catalog::usage::CallFinder;
 use catalog::{Catalog, Oid, Result, Securable};
 use core_domain::TableId;
 use core_domain::planted::{PlantedBug, is_planted};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ fn pause_expiry_of_others(change: &mut CatalogChange, tables: &[Oid], owner: Oid
                 "the copy of table \"{}\" keeps its expired rows until its owner resets the option ttl_pause",
                 table.name
             );
-            change.notices_push("01000", message, None);
+            change.notices_push(sqlstate::WARNING, message, None);
             change.put_table(table);
         }
     }

@@ -12,7 +12,7 @@ use catalog::{
 };
 use core_domain::TableId;
 use datum::ColumnType;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::schema::OnCommit;
 
@@ -179,14 +179,14 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
     if table.foreign_keys().any(|(_, key)| is_temporary(key.referenced_table) != is_own) {
         let kind = if is_own { "temporary" } else { "permanent" };
         return Err(SqlError::new(
-            "42P16",
+            sqlstate::INVALID_TABLE_DEFINITION,
             format!("constraints on {kind} tables may reference only {kind} tables"),
         ));
     }
     if table.materialized.as_ref().is_some_and(|view| is_own || uses_temporary(&view.dependencies))
     {
         return Err(SqlError::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             "materialized views must not use temporary tables or views",
         ));
     }
@@ -214,9 +214,10 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
 fn check_place(relation: Oid, container: Oid) -> Result<()> {
     match is_temporary(relation) == is_temporary(container) {
         true => Ok(()),
-        false => {
-            Err(SqlError::new("0A000", "cannot move objects into or out of temporary schemas"))
-        }
+        false => Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot move objects into or out of temporary schemas",
+        )),
     }
 }
 

@@ -6,7 +6,7 @@ use crate::descriptor::routine::{Parameter, RoutineDescriptor, RoutineType};
 use crate::{Catalog, Oid, Result};
 use datum::SqlType;
 use datum::keywords::quote_identifier;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::{Parallel, ParameterMode, Volatility};
 
 const DEFAULT_COST: f32 = 100.0;
@@ -80,7 +80,7 @@ pub fn definition(
 ) -> Result<String> {
     if routine.aggregate().is_some() {
         return Err(SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("\"{}\" is an aggregate function", routine.name),
         ));
     }

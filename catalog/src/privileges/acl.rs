@@ -3,7 +3,7 @@
 use crate::descriptor::acl::{Acl, AclItem, LETTERS, PUBLIC};
 use crate::snapshot::role_graph;
 use crate::{Catalog, Oid, Privileges, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Acl {
     /// # Errors
@@ -11,7 +11,10 @@ impl Acl {
     pub fn grant(&mut self, item: AclItem, owner: Oid, catalog: &Catalog) -> Result<()> {
         if !item.grantable.is_empty() {
             if item.grantee == PUBLIC {
-                return Err(SqlError::new("0LP01", "grant options can only be granted to roles"));
+                return Err(SqlError::new(
+                    sqlstate::INVALID_GRANT_OPERATION,
+                    "grant options can only be granted to roles",
+                ));
             }
             // Two roles that had the option from each other would keep it for ever.
             let mut without = self.clone();
@@ -19,7 +22,7 @@ impl Acl {
             let grantor = role_graph::inherited_roles(catalog, item.grantor);
             if !without.grantable_by(&grantor, owner).contains(item.grantable) {
                 let message = "grant options cannot be granted back to your own grantor";
-                return Err(SqlError::new("0LP01", message));
+                return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, message));
             }
         }
         self.add(item);
@@ -49,8 +52,11 @@ impl Acl {
                 |own: &&AclItem| own.grantor == item.grantee && own.privileges.intersects(lost);
             for dependent in self.items.iter().filter(is_dependent) {
                 if !cascade {
-                    return Err(SqlError::new("2BP01", "dependent privileges exist")
-                        .with_hint("Use CASCADE to revoke them too."));
+                    return Err(SqlError::new(
+                        sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+                        "dependent privileges exist",
+                    )
+                    .with_hint("Use CASCADE to revoke them too."));
                 }
                 pending.push(AclItem { privileges: lost, grantable: lost, ..*dependent });
             }

@@ -9,7 +9,7 @@ use crate::{
     temporary,
 };
 use core_domain::Key;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::SecurableKind;
 
 /// A role with its memberships worked out. It is valid for the catalog that it was made from.
@@ -216,7 +216,10 @@ impl Rights {
             return Ok(());
         }
         let (kind, name) = catalog.describe(object);
-        Err(SqlError::new("42501", format!("must be owner of {kind} {name}")))
+        Err(SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            format!("must be owner of {kind} {name}"),
+        ))
     }
 
     /// `action` completes "must be superuser to".
@@ -226,7 +229,10 @@ impl Rights {
     pub fn require_superuser(&self, action: &str) -> Result<()> {
         match self.is_unrestricted() {
             true => Ok(()),
-            false => Err(SqlError::new("42501", format!("must be superuser to {action}"))),
+            false => Err(SqlError::new(
+                sqlstate::INSUFFICIENT_PRIVILEGE,
+                format!("must be superuser to {action}"),
+            )),
         }
     }
 
@@ -267,5 +273,5 @@ impl Rights {
 
 pub fn permission_denied(object: Securable, catalog: &Catalog) -> SqlError {
     let (kind, name) = catalog.describe(object);
-    SqlError::new("42501", format!("permission denied for {kind} {name}"))
+    SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied for {kind} {name}"))
 }

@@ -9,7 +9,7 @@ use crate::descriptor::types::{
 use crate::{Catalog, ObjectKey, Oid, Result, TableDescriptor, ViewDescriptor};
 use datum::defined::{DefinedKind, EnumLabel};
 use datum::{ColumnType, DefinedRange, Domain, RangeType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -200,10 +200,12 @@ impl Linker<'_> {
                 .row_columns(oid)
                 .ok_or_else(|| SqlError::corrupt_catalog(format_args!("type {oid} is missing")))?,
         };
-        let too_complex = || SqlError::new("54001", format!("type {name} is too complex"));
+        let too_complex = || {
+            SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, format!("type {name} is too complex"))
+        };
         if self.open.contains(&oid) {
             let message = format!("composite type {name} cannot be made a member of itself");
-            return Err(SqlError::new("42P16", message));
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
         if self.open.len() > DEPTH_MAX {
             return Err(too_complex());

@@ -2,7 +2,7 @@
 
 use crate::{BackupError, format_time};
 use encryption::EncryptionError;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Marks the errors about a missing or damaged file of a backup.
 pub const VERIFY_HINT: &str =
@@ -17,29 +17,33 @@ impl From<BackupError> for SqlError {
     fn from(error: BackupError) -> Self {
         let with = |sqlstate| Self::new(sqlstate, error.to_string());
         match &error {
-            BackupError::Location(_) | BackupError::Variable { .. } => with("22023"),
-            BackupError::NoCredentials { .. } => with("55000"),
-            BackupError::Access { .. } => with("58030"),
-            BackupError::Empty(_) => with("58P01"),
-            BackupError::Missing(_) => with("58P01").with_hint(VERIFY_HINT),
-            BackupError::Damaged { .. } => with("XX001").with_hint(VERIFY_HINT),
-            BackupError::Key { reason: EncryptionError::Unencrypted, .. } => {
-                with("55000").with_hint(ADD_PLAIN)
+            BackupError::Location(_) | BackupError::Variable { .. } => {
+                with(sqlstate::INVALID_PARAMETER_VALUE)
             }
-            BackupError::Key { .. } => with("55000").with_hint(ADD_KEY),
-            BackupError::Newer(_) => with("0A000"),
+            BackupError::NoCredentials { .. } => with(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE),
+            BackupError::Access { .. } => with(sqlstate::IO_ERROR),
+            BackupError::Empty(_) => with(sqlstate::UNDEFINED_FILE),
+            BackupError::Missing(_) => with(sqlstate::UNDEFINED_FILE).with_hint(VERIFY_HINT),
+            BackupError::Damaged { .. } => with(sqlstate::DATA_CORRUPTED).with_hint(VERIFY_HINT),
+            BackupError::Key { reason: EncryptionError::Unencrypted, .. } => {
+                with(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE).with_hint(ADD_PLAIN)
+            }
+            BackupError::Key { .. } => {
+                with(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE).with_hint(ADD_KEY)
+            }
+            BackupError::Newer(_) => with(sqlstate::FEATURE_NOT_SUPPORTED),
             BackupError::NotCovered { at, spans, .. } => {
                 let (Some((first, _)), Some(last)) =
                     (spans.first(), spans.iter().map(|(_, end)| *end).max())
                 else {
-                    return with("22023");
+                    return with(sqlstate::INVALID_PARAMETER_VALUE);
                 };
                 let hint = if *at > last {
                     "If this cluster writes them, run BACKUP INTO that location first."
                 } else {
                     "SHOW BACKUPS lists the times that can be restored."
                 };
-                with("22023")
+                with(sqlstate::INVALID_PARAMETER_VALUE)
                     .with_detail(format!(
                         "They begin at {} and end at {}.",
                         format_time(*first),

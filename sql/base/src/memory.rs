@@ -3,7 +3,7 @@
 //! ends with 53200; sorts, aggregates, windows and large hash joins spill to temporary files before that.
 
 use datum::Datum;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -86,7 +86,7 @@ impl fmt::Display for Exhausted {
 
 impl From<Exhausted> for SqlError {
     fn from(refusal: Exhausted) -> Self {
-        Self::new("53200", "out of memory").with_detail(refusal.to_string())
+        Self::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(refusal.to_string())
     }
 }
 

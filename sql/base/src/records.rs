@@ -6,7 +6,7 @@ use core_domain::{
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub async fn begin(kv: &dyn KvStore) -> SqlResult<Arc<dyn KvTransaction>> {
@@ -80,5 +80,5 @@ pub async fn scan(txn: &dyn KvReads, span: Span) -> SqlResult<Vec<(Key, Value)>>
 
 fn decode<T: DeserializeOwned>(key: &Key, value: &[u8]) -> SqlResult<T> {
     record::decode(format_args!("value of {key}"), value)
-        .map_err(|error| SqlError::new("XX001", error.to_string()))
+        .map_err(|error| SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string()))
 }

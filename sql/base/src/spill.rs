@@ -5,7 +5,7 @@
 use crate::memory::size_text;
 use encryption::Keystream;
 use parking_lot::Mutex;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -74,9 +74,9 @@ pub fn is_available() -> bool {
 pub fn spill_failed(error: &io::Error) -> SqlError {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::Other => {
-            SqlError::new("53100", "no room for the query's temporary files")
+            SqlError::new(sqlstate::DISK_FULL, "no room for the query's temporary files")
         }
-        _ => SqlError::new("58030", "could not access a temporary file"),
+        _ => SqlError::new(sqlstate::IO_ERROR, "could not access a temporary file"),
     }
     .with_detail(error.to_string())
 }

@@ -12,7 +12,7 @@ use crate::statement::session::is_volatile_query;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{EvalContext, ParamTypes, Resolver};
 use plan::{DdlPlan, Plan, Planned};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::AtomicBool;
 use syntax::{Result, Statement};
 
@@ -83,7 +83,12 @@ fn bind_once(
     let mut planned = match bound {
         Err(error)
             if binder.national == National::Typed
-                && matches!(error.sqlstate.as_str(), "42804" | "42846" | "42883") =>
+                && matches!(
+                    error.sqlstate.as_str(),
+                    sqlstate::DATATYPE_MISMATCH
+                        | sqlstate::CANNOT_COERCE
+                        | sqlstate::UNDEFINED_FUNCTION
+                ) =>
         {
             let untyped =
                 bind_once(statement, context, free, witnesses, National::Untyped, system_columns);
@@ -166,7 +171,7 @@ fn refuse_unpopulated(binder: &Binder<'_>, plan: &Plan) -> Result<()> {
     match tables.find(|table| table.materialized.as_ref().is_some_and(|view| !view.is_populated)) {
         Some(table) => {
             let message = format!("materialized view \"{}\" has not been populated", table.name);
-            Err(SqlError::new("55000", message)
+            Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
         }
         None => Ok(()),

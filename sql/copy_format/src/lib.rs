@@ -24,11 +24,11 @@ pub use encode::Encoder;
 pub use options::{CopyFormat, CopyHeader, CopyOptions, LogVerbosity, OnError};
 pub use record::{Records, excerpt};
 
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The longest line or binary tuple.
 const RECORD_BYTES_MAX: usize = 256 << 20;
 
 fn bad(message: impl Into<String>) -> SqlError {
-    SqlError::new("22P04", message)
+    SqlError::new(sqlstate::BAD_COPY_FILE_FORMAT, message)
 }

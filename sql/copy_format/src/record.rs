@@ -15,7 +15,7 @@ use crate::fields::Line;
 use crate::lines::Lines;
 use crate::{CopyFormat, CopyHeader, CopyOptions, OnError, RECORD_BYTES_MAX, bad, binary};
 use datum::{Encoding, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -228,7 +228,10 @@ impl Records {
         let input = &self.buffer[self.at..];
         let found = self.lines.next(input, self.input_ended, &self.options)?;
         if found.as_ref().map_or(input.len(), |line| line.bytes) > RECORD_BYTES_MAX {
-            return Err(SqlError::new("54000", "a line of COPY data is too long"));
+            return Err(SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "a line of COPY data is too long",
+            ));
         }
         let Some(line) = found else { return self.unconvertible.clone().map_or(Ok(false), Err) };
         self.raw = self.at..self.at + line.text_bytes;

@@ -117,7 +117,7 @@ impl<T> Parser<'_, T> {
 
     fn factor(&mut self, depth: usize) -> Result<()> {
         if depth > DEPTH_MAX || self.steps.len() > STEPS_MAX {
-            return Err(SqlError::new("54001", "statement too complex"));
+            return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "statement too complex"));
         }
         if self.accept('!') {
             self.factor(depth + 1)?;

@@ -58,7 +58,7 @@ impl Cube {
             () => "on_surface",
         };
         let message = format!("value for domain earth violates check constraint \"{broken}\"");
-        Err(SqlError::new("23514", message))
+        Err(SqlError::new(sqlstate::CHECK_VIOLATION, message))
     }
 
     /// An equal cube that is the same for all equal ones.

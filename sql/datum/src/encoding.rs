@@ -346,7 +346,7 @@ fn convert_binary<'a>(
 ) -> Result<Cow<'a, [u8]>> {
     use SqlType::{Bpchar, Json, Jsonb, Name, Text, Unknown, Varchar};
     if depth > NESTING_MAX {
-        return Err(SqlError::new("54001", "stack depth limit exceeded"));
+        return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
     }
     let word = |at: usize| value.get(at..)?.first_chunk().copied().map(u32::from_be_bytes);
     let element = ty.element_type();

@@ -95,7 +95,7 @@ impl Hstore {
 
     /// The error for a key that is NULL.
     pub fn null_key() -> SqlError {
-        SqlError::new("22004", "null value not allowed for hstore key")
+        SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "null value not allowed for hstore key")
     }
 
     /// Bytes in PostgreSQL's order of values: by all their characters first.

@@ -57,9 +57,10 @@ impl<'a> Reader<'a> {
     pub(crate) fn versioned_text(&mut self, ty: &impl std::fmt::Display) -> Result<&'a str> {
         match self.array()? {
             [1] => self.text(),
-            [version] => {
-                Err(SqlError::new("XX000", format!("unsupported {ty} version number {version}")))
-            }
+            [version] => Err(SqlError::new(
+                sqlstate::INTERNAL_ERROR,
+                format!("unsupported {ty} version number {version}"),
+            )),
         }
     }
 

@@ -3,7 +3,7 @@
 //! Entities are never expanded, and nothing outside the text is read.
 
 use crate::Result;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 use xmlparser::{ElementEnd, Reference, Stream, Token, Tokenizer};
 
@@ -14,15 +14,16 @@ const PREDEFINED_ENTITIES: [&str; 5] = ["amp", "apos", "gt", "lt", "quot"];
 pub fn check(text: &str, must_be_document: bool) -> Result<()> {
     let as_document = || well_formed(Tokenizer::from(text), true);
     if must_be_document {
-        return as_document()
-            .map_err(|why| SqlError::new("2200M", "invalid XML document").with_detail(why));
+        return as_document().map_err(|why| {
+            SqlError::new(sqlstate::INVALID_XML_DOCUMENT, "invalid XML document").with_detail(why)
+        });
     }
     // Content may have a declaration, and a document type if it is a document.
     let start = declaration_length(text).unwrap_or(0);
     let content = well_formed(Tokenizer::from_fragment(text, start..text.len()), false);
-    content
-        .or_else(|why| as_document().or(Err(why)))
-        .map_err(|why| SqlError::new("2200N", "invalid XML content").with_detail(why))
+    content.or_else(|why| as_document().or(Err(why))).map_err(|why| {
+        SqlError::new(sqlstate::INVALID_XML_CONTENT, "invalid XML content").with_detail(why)
+    })
 }
 
 /// As PostgreSQL prints it: the declaration is left out unless it has another version than 1.0 or says `standalone`, and never names

@@ -1,6 +1,7 @@
 //! How health reports the error that stops a background service.
 
 use crate::error::{About, SqlError};
+use crate::sqlstate;
 use core_domain::services::{Blocker, ToBlocker};
 
 impl ToBlocker for SqlError {
@@ -14,8 +15,8 @@ impl ToBlocker for SqlError {
 
 fn of_sqlstate(sqlstate: &str) -> Blocker {
     match sqlstate {
-        "55P03" | "40P01" => Blocker::Lock,
-        "53100" => Blocker::FullDisk,
+        sqlstate::LOCK_NOT_AVAILABLE | sqlstate::DEADLOCK_DETECTED => Blocker::Lock,
+        sqlstate::DISK_FULL => Blocker::FullDisk,
         // A publisher can send any text as its SQLSTATE.
         _ if sqlstate.len() == 5 && sqlstate.bytes().all(|byte| byte.is_ascii_alphanumeric()) => {
             Blocker::Error(Some(sqlstate.to_owned()))

@@ -6,31 +6,34 @@ use std::fmt;
 
 impl SqlError {
     pub fn syntax(message: impl Into<String>) -> Self {
-        Self::new("42601", message)
+        Self::new(sqlstate::SYNTAX_ERROR, message)
     }
 
     pub fn temporary_in_permanent_schema() -> Self {
-        Self::new("42P16", "cannot create temporary relation in non-temporary schema")
+        Self::new(
+            sqlstate::INVALID_TABLE_DEFINITION,
+            "cannot create temporary relation in non-temporary schema",
+        )
     }
 
     /// 0A000, without "yet".
     pub fn not_supported(feature: impl fmt::Display) -> Self {
-        Self::new("0A000", format!("{feature} is not supported"))
+        Self::new(sqlstate::FEATURE_NOT_SUPPORTED, format!("{feature} is not supported"))
     }
 
     /// 0A000 in words of PostgreSQL's own.
     pub fn unsupported_text(message: impl Into<String>) -> Self {
-        Self::new("0A000", message)
+        Self::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
     }
 
     /// 22023.
     pub fn invalid_parameter(message: impl Into<String>) -> Self {
-        Self::new("22023", message)
+        Self::new(sqlstate::INVALID_PARAMETER_VALUE, message)
     }
 
     /// 42804.
     pub fn datatype_mismatch(message: impl Into<String>) -> Self {
-        Self::new("42804", message)
+        Self::new(sqlstate::DATATYPE_MISMATCH, message)
     }
 
     /// `invalid input syntax for type integer: "abc"`.
@@ -67,46 +70,52 @@ impl SqlError {
     }
 
     pub fn no_relation(name: &str) -> Self {
-        Self::new("42P01", format!("relation \"{name}\" does not exist"))
+        Self::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"))
     }
 
     pub fn no_table(name: &str) -> Self {
-        Self::new("42P01", format!("table \"{name}\" does not exist"))
+        Self::new(sqlstate::UNDEFINED_TABLE, format!("table \"{name}\" does not exist"))
     }
 
     pub fn no_schema(name: &str) -> Self {
-        Self::new("3F000", format!("schema \"{name}\" does not exist"))
+        Self::new(sqlstate::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"))
     }
 
     pub fn no_database(name: &str) -> Self {
-        Self::new("3D000", format!("database \"{name}\" does not exist"))
+        Self::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
     }
 
     pub fn no_role(name: &str) -> Self {
-        Self::new("42704", format!("role \"{name}\" does not exist"))
+        Self::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
     }
 
     pub fn no_column(column: &str, relation: &str) -> Self {
-        Self::new("42703", format!("column \"{column}\" of relation \"{relation}\" does not exist"))
+        Self::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{column}\" of relation \"{relation}\" does not exist"),
+        )
     }
 
     /// A column named in a constraint or an index: PostgreSQL words that differently.
     pub fn no_key_column(column: &str) -> Self {
-        Self::new("42703", format!("column \"{column}\" named in key does not exist"))
+        Self::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{column}\" named in key does not exist"),
+        )
     }
 
     pub fn no_constraint(constraint: &str, relation: &str) -> Self {
         Self::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("constraint \"{constraint}\" of relation \"{relation}\" does not exist"),
         )
     }
 
     pub fn duplicate_relation(name: &str) -> Self {
-        Self::new("42P07", format!("relation \"{name}\" already exists"))
+        Self::new(sqlstate::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
     }
 
     pub fn corrupt_catalog(what: impl fmt::Display) -> Self {
-        Self::new("XX001", format!("catalog data corrupted: {what}"))
+        Self::new(sqlstate::DATA_CORRUPTED, format!("catalog data corrupted: {what}"))
     }
 }

@@ -22,7 +22,7 @@ use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
 use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -283,7 +283,10 @@ impl Cursor {
     #[inline]
     pub fn passes(&self, hit: &Hit<'_>) -> SqlResult<bool> {
         let damaged = || {
-            SqlError::new("XX001", format!("a row of table {} is damaged", self.code.table.name))
+            SqlError::new(
+                sqlstate::DATA_CORRUPTED,
+                format!("a row of table {} is damaged", self.code.table.name),
+            )
         };
         match (&self.filter, hit.row()) {
             (Some(filter), Some(row)) if !filter.is_empty() => {

@@ -14,7 +14,7 @@ use core_domain::{Key, KvWrites, TableId, Value};
 use datum::Datum;
 use plan::DdlPlan;
 use serde::{Deserialize, Serialize};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
@@ -104,8 +104,9 @@ impl Record {
     /// # Errors
     /// XX001.
     pub fn decode(record: &[u8]) -> SqlResult<Self> {
-        postcard::from_bytes(record)
-            .map_err(|error| SqlError::new("XX001", format!("a change log is damaged: {error}")))
+        postcard::from_bytes(record).map_err(|error| {
+            SqlError::new(sqlstate::DATA_CORRUPTED, format!("a change log is damaged: {error}"))
+        })
     }
 }
 

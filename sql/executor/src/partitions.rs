@@ -7,7 +7,7 @@ use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::{Datum, SqlType, tid};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// An index number that no index has.
@@ -73,7 +73,7 @@ pub(crate) async fn refuse_moved(
         return Ok(());
     }
     let mut error = SqlError::new(
-        "40001",
+        sqlstate::SERIALIZATION_FAILURE,
         "tuple to be locked was already moved to another partition due to concurrent update",
     );
     error.retryable = true;

@@ -3,7 +3,7 @@
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// Bytes that one row's computed values may take; they are in memory at once.
 const ROW_BYTES_MAX: usize = 1 << 30;
@@ -27,7 +27,7 @@ pub fn project(exprs: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> SqlResu
                 let value = other.eval(row, eval)?;
                 bytes += value.size_bytes();
                 if bytes > ROW_BYTES_MAX {
-                    return Err(SqlError::new("54000", "row is too big"));
+                    return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "row is too big"));
                 }
                 value
             }

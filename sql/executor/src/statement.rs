@@ -11,7 +11,7 @@ use crate::parts::{self, FirstPart};
 use crate::stream::{ColumnDesc, RowStream};
 use datum::Datum;
 use plan::{Plan, Planned, Tag, UtilityPlan};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub enum Outcome {
@@ -73,9 +73,10 @@ pub async fn run_plan(
 async fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResult<Outcome> {
     let done = Ok(Outcome::Complete { tag: tag.0.to_owned() });
     match plan {
-        UtilityPlan::Vacuum { .. } if ctx.host.in_block() => {
-            Err(SqlError::new("25001", "VACUUM cannot run inside a transaction block"))
-        }
+        UtilityPlan::Vacuum { .. } if ctx.host.in_block() => Err(SqlError::new(
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            "VACUUM cannot run inside a transaction block",
+        )),
         UtilityPlan::Vacuum { tables, analyze: true, verbose, .. }
         | UtilityPlan::Analyze { tables, verbose } => {
             analyze(tables, *verbose, ctx).await.and(done)

@@ -21,7 +21,7 @@ use core_domain::{KvTransaction, SavepointId, StatementState};
 use sql_base::Row;
 use sql_base::limits::Limits;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use tokio::sync::Mutex;
@@ -125,7 +125,8 @@ impl Suspended {
     /// # Errors
     /// What the query meets; 55000 if it has failed before, or one of its own functions asks.
     pub async fn next(&self, wanted: usize, limits: Limits, kept: &Kept) -> SqlResult<Vec<Row>> {
-        let cannot_run = || SqlError::new("55000", "portal cannot be run");
+        let cannot_run =
+            || SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, "portal cannot be run");
         let mut state = self.0.state.try_lock().map_err(|_| cannot_run())?;
         match std::mem::replace(&mut *state, State::Failed) {
             State::Running(mut query, statement) => {

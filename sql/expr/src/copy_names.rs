@@ -4,15 +4,14 @@
 use crate::cast::{parse_input, reg_name};
 use crate::{EvalContext, EvalResult};
 use datum::{ColumnType, SqlType};
-
-const AMBIGUOUS_FUNCTION: &str = "42725";
+use sql_error::sqlstate;
 
 /// `None` if no object has that OID.
 pub fn write(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String> {
     let name = reg_name(ty, oid, ctx)?;
     let is_ambiguous = || {
         parse_input(&ty.clone().into(), &name, ctx)
-            .is_err_and(|error| error.sqlstate == AMBIGUOUS_FUNCTION)
+            .is_err_and(|error| error.sqlstate == sqlstate::AMBIGUOUS_FUNCTION)
     };
     match with_signature(ty) {
         Some(exact) if is_ambiguous() => reg_name(&exact, oid, ctx),

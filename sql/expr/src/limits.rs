@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use datum::Datum;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Bytes in one value, about what PostgreSQL allows.
 pub const VALUE_BYTES_MAX: usize = 0x3fff_ffff;
@@ -28,7 +28,7 @@ pub fn check_items(items: &[Datum]) -> Result<()> {
 }
 
 pub fn too_large() -> SqlError {
-    SqlError::new("54000", "requested length too large")
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, "requested length too large")
 }
 
 /// `MAXDIM`.

@@ -7,7 +7,7 @@ use crate::routines::{argument_names, argument_type, display_name};
 use crate::tree::{ArgPattern, FuncRef};
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::LazyLock;
 
 static BY_OID: LazyLock<Vec<FuncRef>> = LazyLock::new(registry::all_operators);
@@ -36,7 +36,12 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
     let (name, operands) = match (ty, text.split_once('(')) {
         (SqlType::Regoper, _) => (text, None),
         (_, Some((name, rest))) => (name, Some(operand_types(rest, ctx)?)),
-        (_, None) => return Err(SqlError::new("22P02", "expected a left parenthesis")),
+        (_, None) => {
+            return Err(SqlError::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                "expected a left parenthesis",
+            ));
+        }
     };
     let (prefix, symbol) = name.split_at(name.rfind('.').map_or(0, |dot| dot + 1));
     let symbol = symbol.trim_blanks().trim_matches('"');
@@ -53,10 +58,14 @@ pub(crate) fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u
         .chain(defined)
         .filter(|(_, own)| operands.as_ref().is_none_or(|types| types == own));
     match (found.next(), found.next()) {
-        (None, _) => Err(SqlError::new("42883", format!("operator does not exist: {text}"))),
-        (Some(_), Some(_)) if operands.is_none() => {
-            Err(SqlError::new("42725", format!("more than one operator named {text}")))
-        }
+        (None, _) => Err(SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("operator does not exist: {text}"),
+        )),
+        (Some(_), Some(_)) if operands.is_none() => Err(SqlError::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("more than one operator named {text}"),
+        )),
         (Some((oid, _)), _) => Ok(oid),
     }
 }
@@ -68,9 +77,9 @@ fn operand_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
     match argument_names(text)?[..] {
         [left, right] if is_none(left) => Ok(vec![oid(right)?]),
         [left, right] => Ok(vec![oid(left)?, oid(right)?]),
-        [_] => Err(SqlError::new("42P02", "missing argument")
+        [_] => Err(SqlError::new(sqlstate::UNDEFINED_PARAMETER, "missing argument")
             .with_hint("Use NONE to denote the missing argument of a unary operator.")),
-        _ => Err(SqlError::new("54023", "too many arguments")
+        _ => Err(SqlError::new(sqlstate::TOO_MANY_ARGUMENTS, "too many arguments")
             .with_hint("Provide two argument types for operator.")),
     }
 }

@@ -12,7 +12,7 @@ use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
 use metering::Metered;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
@@ -114,7 +114,12 @@ pub fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     let (name, arguments) = match (ty, text.split_once('(')) {
         (SqlType::Regproc, _) => (text, None),
         (_, Some((name, rest))) => (name, Some(argument_types(rest, ctx)?)),
-        (_, None) => return Err(SqlError::new("22P02", "expected a left parenthesis")),
+        (_, None) => {
+            return Err(SqlError::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                "expected a left parenthesis",
+            ));
+        }
     };
     ctx.facts.object_names().authorize_lookup(name.trim_blanks())?;
     let defined = ctx.facts.object_names().routines_named(name.trim_blanks());
@@ -133,10 +138,14 @@ pub fn parse(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     }
     let mut found = built_ins.into_iter().chain(defined).filter(|(_, own)| fits(own));
     match (found.next(), found.next()) {
-        (None, _) => Err(SqlError::new("42883", format!("function \"{text}\" does not exist"))),
-        (Some(_), Some(_)) if arguments.is_none() => {
-            Err(SqlError::new("42725", format!("more than one function named \"{text}\"")))
-        }
+        (None, _) => Err(SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function \"{text}\" does not exist"),
+        )),
+        (Some(_), Some(_)) if arguments.is_none() => Err(SqlError::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("more than one function named \"{text}\""),
+        )),
         (Some((oid, _)), _) => Ok(oid),
     }
 }
@@ -148,7 +157,9 @@ fn argument_types(text: &str, ctx: &EvalContext<'_>) -> Result<Vec<u32>> {
 
 pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
     let list = text.strip_suffix(')');
-    let list = list.ok_or_else(|| SqlError::new("22P02", "expected a right parenthesis"))?;
+    let list = list.ok_or_else(|| {
+        SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected a right parenthesis")
+    })?;
     if list.trim_blanks().is_empty() {
         return Ok(Vec::new());
     }
@@ -162,8 +173,9 @@ pub(crate) fn argument_names(text: &str) -> Result<Vec<&str>> {
 
 pub(crate) fn argument_type(name: &str, ctx: &EvalContext<'_>) -> Result<u32> {
     ctx.charge(SqlType::SCALARS.len() * crate::work::STEP)?;
-    type_oid(name, ctx)?
-        .ok_or_else(|| SqlError::new("42704", format!("type \"{name}\" does not exist")))
+    type_oid(name, ctx)?.ok_or_else(|| {
+        SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"))
+    })
 }
 
 /// `"A".b` as the message shows it: `A.b`.

@@ -9,7 +9,7 @@ use datum::{ArrayDim, ArrayValue, Datum, Jsonb};
 use expr::limits::{DIMENSIONS_MAX, check_bytes, check_items};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -129,7 +129,12 @@ fn array_or_empty(args: &[Datum], call: &Invocation<'_>) -> Result<ArrayValue> {
 }
 
 fn subscript(value: &Datum) -> Result<i64> {
-    let null = || SqlError::new("22004", "array subscript in assignment must not be null");
+    let null = || {
+        SqlError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "array subscript in assignment must not be null",
+        )
+    };
     value.as_i64().ok_or_else(null)
 }
 
@@ -144,7 +149,7 @@ fn dimension(bounds: &Bounds) -> Result<ArrayDim> {
         (Ok(lower), Ok(after)) => Ok(ArrayDim { length: after - lower, lower }),
         _ => {
             let message = format!("array lower bound is too large: {}", bounds.start());
-            Err(SqlError::new("54000", message))
+            Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message))
         }
     }
 }
@@ -156,22 +161,30 @@ fn length(bounds: &Bounds) -> usize {
 fn item_count(dimensions: &[Bounds]) -> Result<usize> {
     let count = dimensions.iter().map(length).try_fold(1, usize::checked_mul);
     count.filter(|count| *count <= ITEMS_MAX).ok_or_else(|| {
-        SqlError::new("54000", format!("array size exceeds the maximum allowed ({ITEMS_MAX})"))
+        SqlError::new(
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
+            format!("array size exceeds the maximum allowed ({ITEMS_MAX})"),
+        )
     })
 }
 
 fn subscript_error(message: &str) -> SqlError {
-    SqlError::new("2202E", message)
+    SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
 }
 
 fn jsonb(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     check_place(args, call)?;
     check_items(args)?;
     let path: Option<Vec<Arc<str>>> = path_of(args, 1)?.into_iter().collect();
-    let null = || SqlError::new("22004", "jsonb subscript in assignment must not be null");
+    let null = || {
+        SqlError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "jsonb subscript in assignment must not be null",
+        )
+    };
     let path = path.ok_or_else(null)?;
     if path.len() > datum::json::DEPTH_MAX as usize {
-        return Err(SqlError::new("54001", "stack depth limit exceeded"));
+        return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
     }
     let old = match &args[0] {
         Datum::Jsonb(old) => Jsonb::clone(old),
@@ -214,7 +227,7 @@ impl JsonbPath<'_> {
             (Some(Jsonb::Array(_)), None) => {
                 let message =
                     format!("path element at position {position} is not an integer: \"{key}\"");
-                return Err(SqlError::new("22P02", message));
+                return Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message));
             }
             (Some(_), _) => {
                 return Err(SqlError::invalid_parameter("cannot replace existing key")

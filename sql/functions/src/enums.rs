@@ -3,7 +3,7 @@
 use datum::Datum;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -21,7 +21,12 @@ fn values<'a>(call: &'a Invocation<'_>) -> impl DoubleEndedIterator<Item = Datum
 }
 
 fn end(value: Option<Datum>, call: &Invocation<'_>) -> EvalResult {
-    let empty = || SqlError::new("55000", format!("enum {} contains no values", call.arg_type(0)));
+    let empty = || {
+        SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("enum {} contains no values", call.arg_type(0)),
+        )
+    };
     value.ok_or_else(empty)
 }
 

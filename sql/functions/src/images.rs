@@ -4,7 +4,7 @@ use crate::args::mismatch;
 use datum::{Datum, binary, codec};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -29,7 +29,10 @@ fn compare_records(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     for (a, b) in left.fields.iter().zip(&right.fields) {
         order = a.is_null().cmp(&b.is_null());
         if order.is_eq() && std::mem::discriminant(a) != std::mem::discriminant(b) {
-            return Err(SqlError::new("42804", "cannot compare dissimilar column types"));
+            return Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                "cannot compare dissimilar column types",
+            ));
         }
         order = order.then_with(|| a.cmp(b)).then_with(|| image(a).cmp(&image(b)));
         if order.is_ne() {
@@ -38,7 +41,7 @@ fn compare_records(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     }
     if order.is_eq() && left.fields.len() != right.fields.len() {
         return Err(SqlError::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             "cannot compare record types with different numbers of columns",
         ));
     }

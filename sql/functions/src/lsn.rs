@@ -4,7 +4,7 @@ use crate::args::{lsn, numeric};
 use datum::{Datum, Lsn, Numeric};
 use expr::EvalResult;
 use expr::registry::Registry;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     crate::operators::compare::register_type(r, "pg_lsn");
@@ -34,7 +34,10 @@ pub(crate) fn distance(left: Lsn, right: Lsn) -> Datum {
 fn moved(start: Lsn, bytes: &Numeric, nan_action: &str) -> EvalResult {
     if !bytes.is_finite() {
         let action = if bytes.is_nan() { nan_action } else { "convert infinity to" };
-        return Err(SqlError::new("0A000", format!("cannot {action} pg_lsn")));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("cannot {action} pg_lsn"),
+        ));
     }
     let sum = Numeric::from(i128::from(start.0)).add(bytes).to_i128_at_scale(0);
     sum.and_then(|sum| u64::try_from(sum).ok())

@@ -5,7 +5,7 @@ use crate::ranges;
 use datum::{Cut, Datum, Multirange, Range, RangeSet, SqlType};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     for ty in SqlType::SCALARS {
@@ -41,7 +41,10 @@ pub(crate) fn construct(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let SqlType::Multirange(ty) = call.result_type() else { return mismatch(args) };
     let part = |arg: &Datum| match arg {
         Datum::Range(range) => Ok(Range::clone(range)),
-        _ => Err(SqlError::new("22004", "multirange values cannot contain null members")),
+        _ => Err(SqlError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "multirange values cannot contain null members",
+        )),
     };
     Ok(Multirange::new(ty.clone(), args.iter().map(part).collect::<Result<_, _>>()?).into())
 }

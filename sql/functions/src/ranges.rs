@@ -4,7 +4,7 @@ use crate::args::{mismatch, range, range_set};
 use datum::{Cut, Datum, Range, RangeSet, SqlType};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Kernel};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The lower and the upper bound of a range that is not empty.
 pub(crate) type Cuts<'a> = (&'a Cut, &'a Cut);
@@ -27,10 +27,10 @@ pub(crate) fn register(r: &mut Registry) {
 fn construct(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let SqlType::Range(ty) = call.result_type() else { return mismatch(args) };
     let flags = args.get(2).map_or(Some("[)"), Datum::as_str).ok_or_else(|| {
-        SqlError::new("22000", "range constructor flags argument must not be null")
+        SqlError::new(sqlstate::DATA_EXCEPTION, "range constructor flags argument must not be null")
     })?;
     let [open @ (b'[' | b'('), close @ (b']' | b')')] = flags.as_bytes() else {
-        return Err(SqlError::new("42601", "invalid range bound flags")
+        return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "invalid range bound flags")
             .with_hint("Valid values are \"[]\", \"[)\", \"(]\", and \"()\"."));
     };
     let lower = Cut::lower(args[0].clone(), *open == b'[');
@@ -132,5 +132,8 @@ fn difference(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 }
 
 fn not_contiguous(operation: &str) -> SqlError {
-    SqlError::new("22000", format!("result of range {operation} would not be contiguous"))
+    SqlError::new(
+        sqlstate::DATA_EXCEPTION,
+        format!("result of range {operation} would not be contiguous"),
+    )
 }

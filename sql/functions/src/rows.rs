@@ -3,7 +3,7 @@
 use datum::Datum;
 use expr::Result;
 use metering::Metered;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) type Rows = Result<Vec<Vec<Datum>>>;
 
@@ -27,5 +27,5 @@ pub(crate) fn check_rows(count: usize) -> Result<()> {
 }
 
 pub(crate) fn too_many() -> SqlError {
-    SqlError::new("54000", format!("a set of more than {ROWS_MAX} rows"))
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("a set of more than {ROWS_MAX} rows"))
 }

@@ -9,7 +9,7 @@ use crate::crypto::TICKS_BEFORE_1970;
 use datum::{Datum, datetime};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use uuid::Uuid;
@@ -62,7 +62,10 @@ fn time_ordered(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         steps += (i128::from(shifted) - i128::from(now)) * STEPS_PER_MILLISECOND / 1000;
     }
     if !(0..1 << 60).contains(&steps) {
-        return Err(SqlError::new("22008", "timestamp out of range for UUID version 7"));
+        return Err(SqlError::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "timestamp out of range for UUID version 7",
+        ));
     }
     let steps = steps as u128;
     let time = ((steps >> 12) << 16) | 0x7000 | (steps & 0xfff);

@@ -3,7 +3,7 @@
 use crate::task::Task;
 use core_domain::{NodeId, Timeline};
 use serde::{Deserialize, Serialize};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use system_tables::JobInfo;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -98,5 +98,5 @@ impl Job {
 }
 
 pub(crate) fn cancelled(job: u64) -> SqlError {
-    SqlError::new("57014", format!("job {job} was cancelled"))
+    SqlError::new(sqlstate::QUERY_CANCELED, format!("job {job} was cancelled"))
 }

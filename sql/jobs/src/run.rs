@@ -13,7 +13,7 @@ use core_domain::{DomainEvent, KvTransaction};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use sql_base::records;
-use sql_error::{About, SqlError, SqlResult};
+use sql_error::{About, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -118,7 +118,10 @@ impl<H: JobHost> Run<H> {
                 Ok::<(), SqlError>(())
             };
             match beat.await {
-                Err(error) if ["57014", "55000"].contains(&error.sqlstate.as_str()) => {
+                Err(error)
+                    if [sqlstate::QUERY_CANCELED, sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE]
+                        .contains(&error.sqlstate.as_str()) =>
+                {
                     return error;
                 }
                 Err(error) => tracing::debug!(
@@ -141,7 +144,7 @@ impl<H: JobHost> Run<H> {
     fn check(&self, job: Job) -> SqlResult<Job> {
         if job.recovery != self.server.recovery() {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "the cluster was recovered from a lost majority while the job ran",
             ));
         }
@@ -238,7 +241,7 @@ where
         failing_since.take_if(|_| began.elapsed() > PATIENCE);
         if failing_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
             // A caller that is itself repeated must not wait all over again.
-            (error.sqlstate, error.about) = ("58030".to_owned(), None);
+            (error.sqlstate, error.about) = (sqlstate::IO_ERROR.to_owned(), None);
             return Err(error);
         }
         tracing::debug!(target: "sql::jobs::run", %error, "repeating a step of a job");

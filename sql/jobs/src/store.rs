@@ -15,7 +15,7 @@ use catalog::builtin::roles::READ_ALL_STATS;
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, WaitPolicy};
 use sql_base::records::{lock_record, put_record, read_all, read_record, scan};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
 use system_tables::JobInfo;
 
@@ -51,9 +51,12 @@ pub async fn create(
     let kind = limited_as(&task, role.is_none());
     let is_rival = |job: &&Job| limited_as(&job.task, job.role.is_none()) == kind;
     if active(txn).await?.iter().filter(is_rival).count() >= ACTIVE_MAX {
-        return Err(SqlError::new("53400", format!("{ACTIVE_MAX} jobs have not ended yet"))
-            .with_detail(format!("That is the limit for {kind}."))
-            .with_hint("Wait, or end some with CANCEL JOB."));
+        return Err(SqlError::new(
+            sqlstate::CONFIGURATION_LIMIT_EXCEEDED,
+            format!("{ACTIVE_MAX} jobs have not ended yet"),
+        )
+        .with_detail(format!("That is the limit for {kind}."))
+        .with_hint("Wait, or end some with CANCEL JOB."));
     }
     put_record(txn, counter, &(id + 1))?;
     let job = Job {
@@ -145,8 +148,11 @@ async fn all(txn: &dyn KvTransaction) -> SqlResult<Vec<Job>> {
 pub async fn cancel(txn: &dyn KvTransaction, id: u64) -> SqlResult<()> {
     let Some(job) = lock(txn, id).await? else {
         return Err(match find(txn, id).await? {
-            Some(_) => SqlError::new("55000", format!("job {id} has already ended")),
-            None => SqlError::new("42704", format!("job {id} does not exist")),
+            Some(_) => SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("job {id} has already ended"),
+            ),
+            None => SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {id} does not exist")),
         });
     };
     save(txn, &Job { status: Status::Cancelling, ..job })

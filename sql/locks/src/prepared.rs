@@ -16,7 +16,7 @@ use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
 use serde::{Deserialize, Serialize};
 use sql_base::limits::Limits;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::time::Duration;
 use syntax::locks::TableLockMode;
 
@@ -43,7 +43,7 @@ impl PreparedTransaction {
     /// XX001.
     pub fn decode(stored: &[u8]) -> SqlResult<Self> {
         record::decode("a prepared transaction", stored)
-            .map_err(|error| SqlError::new("XX001", error.to_string()))
+            .map_err(|error| SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string()))
     }
 
     pub fn blocks(&self, (table, mode): TableLock) -> bool {

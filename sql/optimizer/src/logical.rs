@@ -17,7 +17,7 @@ use plan::{
     AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
     SortKey, TableFunctionCall, VirtualTableRef, WindowCall,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -239,7 +239,10 @@ impl Columns {
 
     pub fn check_size(&self) -> Result<()> {
         if self.len() > COLUMNS_MAX {
-            return Err(SqlError::new("54001", "the query's plan is too large"));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "the query's plan is too large",
+            ));
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use crate::{import, partitions, prune, rewrite};
 use plan::Rel;
 use plan::optimize::Environment;
 use plan::physical::Node;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 
@@ -17,7 +17,7 @@ const JOINED_COST_MIN: f64 = 2000.0;
 
 pub(crate) fn as_written(rel: &Rel, env: Environment<'_>) -> Result<Query> {
     normalize(rel, &[], env)?
-        .ok_or_else(|| SqlError::new("XX000", "the planner has lost the query"))
+        .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "the planner has lost the query"))
 }
 
 /// As `import::import`.

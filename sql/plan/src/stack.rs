@@ -4,7 +4,7 @@
 //! that can be combined, such as subqueries within views within calls, pass through [`with_stack`] at each level. So
 //! wherever one of the former starts, it finds [`FREE_BYTES_MIN`].
 
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cell::Cell;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -42,7 +42,7 @@ pub fn check_stack() -> Result<()> {
     if SEGMENTS.get() * (SEGMENT_BYTES - FREE_BYTES_MIN) <= USED_BYTES_MAX {
         return Ok(());
     }
-    Err(SqlError::new("54001", "stack depth limit exceeded")
+    Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
         .with_hint("Use fewer nested calls, or simpler statements in the functions that recurse."))
 }
 

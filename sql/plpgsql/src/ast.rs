@@ -2,7 +2,7 @@
 
 use crate::conditions::Condition;
 use datum::ColumnType;
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// An index into the function's variables.
@@ -27,7 +27,7 @@ impl Variable {
     pub fn check_assignable(&self) -> SqlResult<()> {
         if self.is_constant {
             let message = format!("variable \"{}\" is declared CONSTANT", self.name);
-            return Err(SqlError::new("22005", message));
+            return Err(SqlError::new(sqlstate::ERROR_IN_ASSIGNMENT, message));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //!
 //! `conditions.txt` pairs each SQLSTATE with its name, as in appendix A of PostgreSQL's manual.
 
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// One alternative after WHEN in an EXCEPTION section.
 pub(super) enum Condition {
@@ -15,7 +15,9 @@ impl Condition {
     pub fn matches(&self, sqlstate: &str) -> bool {
         match self {
             // A handler must name query_canceled and assert_failure to catch them.
-            Self::Others => !matches!(sqlstate, "57014" | "P0004"),
+            Self::Others => {
+                !matches!(sqlstate, sqlstate::QUERY_CANCELED | sqlstate::ASSERT_FAILURE)
+            }
             Self::Sqlstate(code) => sqlstate.starts_with(code.strip_suffix("000").unwrap_or(code)),
         }
     }
@@ -26,7 +28,10 @@ pub(super) fn sqlstates_named(name: &str) -> SqlResult<Vec<&'static str>> {
     let pairs = include_str!("conditions.txt").lines().filter_map(|line| line.split_once(' '));
     let codes: Vec<_> = pairs.filter(|(_, own)| *own == name).map(|(code, _)| code).collect();
     if codes.is_empty() {
-        return Err(SqlError::new("42704", format!("unrecognized exception condition \"{name}\"")));
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("unrecognized exception condition \"{name}\""),
+        ));
     }
     Ok(codes)
 }

@@ -40,7 +40,7 @@ use executor::nested::Nested;
 use run::Frame;
 use signature::{Kind, Signature};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub fn compile(
@@ -50,7 +50,10 @@ pub fn compile(
     host: &mut dyn Nested,
 ) -> SqlResult<Program> {
     if routine.returns_trigger() && trigger_relation.is_none() {
-        return Err(SqlError::new("0A000", "trigger functions can only be called as triggers"));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "trigger functions can only be called as triggers",
+        ));
     }
     let signature = Signature::called(routine, bound, trigger_relation, host);
     parse::parse(&routine.body, signature, false, host)
@@ -59,8 +62,11 @@ pub fn compile(
 /// Checks what CREATE FUNCTION can know: the syntax, the types of variables, labels and condition names.
 pub fn validate(routine: &RoutineDescriptor, host: &mut dyn Nested) -> SqlResult<()> {
     if routine.returns_trigger() && !routine.parameters.is_empty() {
-        return Err(SqlError::new("42P13", "trigger functions cannot have declared arguments")
-            .with_hint("Read the trigger's arguments from TG_NARGS and TG_ARGV."));
+        return Err(SqlError::new(
+            sqlstate::INVALID_FUNCTION_DEFINITION,
+            "trigger functions cannot have declared arguments",
+        )
+        .with_hint("Read the trigger's arguments from TG_NARGS and TG_ARGV."));
     }
     parse::parse(&routine.body, Signature::declared(routine, host), true, host).map(drop)
 }

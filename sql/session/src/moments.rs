@@ -5,7 +5,7 @@ use core_domain::time::cluster_micros;
 use core_domain::{Moment, Timeline, Timestamp};
 use datum::datetime::{parse_interval, parse_timestamptz};
 use settings::Effective;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// A point in the past, as a statement names it. Times are in microseconds.
 #[derive(Clone, Copy)]
@@ -86,5 +86,6 @@ pub fn parse_past(effective: &Effective, text: &str) -> SqlResult<Named> {
 
 pub(crate) fn invalid(text: &str, why: &str) -> SqlError {
     let message = format!("invalid value for AS OF SYSTEM TIME: \"{text}\"");
-    SqlError::new("22023", message).with_detail(format!("As a point in the past, {why}."))
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message)
+        .with_detail(format!("As a point in the past, {why}."))
 }

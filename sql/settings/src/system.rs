@@ -11,7 +11,7 @@ use crate::registry::{SPECS, Scope, at, not_changeable, position, unrecognized};
 use core_domain::Key;
 use datum::TypeContext;
 use serde::{Deserialize, Serialize};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -91,7 +91,7 @@ impl Flag {
         {
             let message =
                 format!("parameter \"{name}\" cannot be set for one node: use ALTER SYSTEM SET");
-            return Err(SqlError::new("55P02", message));
+            return Err(SqlError::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, message));
         }
         Ok(Self { name: SPECS[setting].name, value: normalise(setting, value)?, source })
     }

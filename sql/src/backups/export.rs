@@ -20,7 +20,7 @@ use encryption::KeyId;
 use jobs::{BackupTask, JobKind, PATIENCE, Run, Task, persistently, store};
 use session::Server;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -79,7 +79,7 @@ async fn carry_out(task: BackupTask, run: &Run<Server>) -> SqlResult<()> {
         let age = timeline.time_of(end).abs_diff(timeline.time_of(last.chain));
         let is_due = Duration::from_micros(age) >= interval;
         match backup.write(Link { start: last.end, end, ..last }).await {
-            Err(error) if error.sqlstate == "72000" => {
+            Err(error) if error.sqlstate == sqlstate::SNAPSHOT_TOO_OLD => {
                 backup.report_end_of_chain(&error.message).await?
             }
             written => {
@@ -182,7 +182,7 @@ impl Backup<'_> {
         if chain_key != KeyId::Plain && self.run.server.config.keys.is_none() {
             let url = self.destination.url();
             let message = format!("the backups in {url} are encrypted, and this node has no keys");
-            return Err(SqlError::new("55000", message)
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 .with_hint("Give every node the same encryption keys."));
         }
         let reason = match read {
@@ -194,7 +194,7 @@ impl Backup<'_> {
             Ok(last) if last.cluster != cluster && is_full => return Ok(None),
             Ok(last) if last.cluster != cluster => {
                 let error = SqlError::new(
-                    "55000",
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     format!("{} has the backups of another cluster", self.destination.url()),
                 );
                 return Err(error.with_hint(
@@ -283,8 +283,11 @@ impl Backup<'_> {
             .as_ref()
             .is_some_and(|keys| keys.current().active() != self.destination.active_key())
         {
-            return Err(SqlError::new("55000", "the encryption key has changed during the backup")
-                .with_hint("Take the backup again."));
+            return Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "the encryption key has changed during the backup",
+            )
+            .with_hint("Take the backup again."));
         }
         let seal = || async {
             let txn = records::begin(kv).await?;
@@ -293,7 +296,7 @@ impl Backup<'_> {
                 && records::lock_record(&*txn, &hold_key(url)).await? != Some(self.hold)
             {
                 return Err(SqlError::new(
-                    "72000",
+                    sqlstate::SNAPSHOT_TOO_OLD,
                     "garbage collection could not wait for this backup",
                 ));
             }

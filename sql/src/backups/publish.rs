@@ -19,7 +19,7 @@ use schema_changes::{CatalogUpdate, Validation};
 use session::server::{catalog_commit, cluster_settings};
 use session::{InternalRole, InternalSession, Server, Session};
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub(super) struct Publication<'a> {
@@ -77,7 +77,7 @@ impl Publication<'_> {
         match published.await {
             // The session was ended, perhaps with its node. The job is not.
             Err(error) if error.sqlstate.starts_with("57P") => {
-                Err(SqlError::new("40001", &error.message))
+                Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, &error.message))
             }
             published => published,
         }
@@ -109,8 +109,9 @@ impl Publication<'_> {
             role: catalog
                 .role(task.role)
                 .map_or(InternalRole::Unprivileged, |role| InternalRole::Role(role)),
-            database: database
-                .ok_or_else(|| SqlError::new("3D000", "the cluster has no database"))?,
+            database: database.ok_or_else(|| {
+                SqlError::new(sqlstate::INVALID_CATALOG_NAME, "the cluster has no database")
+            })?,
             name: &format!("restore job {}", self.run.id),
             settings: &[("lock_timeout", "0"), ("transaction_memory", "256MB")],
             version: Some(datum::PgVersion::V15),
@@ -172,7 +173,10 @@ async fn violated_constraints(
     for validation in &update.validations {
         let Validation::Constraint { table, constraint } = *validation else { continue };
         match ddl::validate(validation, &ctx.maintaining(table)).await {
-            Err(error) if ["23503", "23514"].contains(&error.sqlstate.as_str()) => {
+            Err(error)
+                if [sqlstate::FOREIGN_KEY_VIOLATION, sqlstate::CHECK_VIOLATION]
+                    .contains(&error.sqlstate.as_str()) =>
+            {
                 violated.push(constraint)
             }
             validated => validated?,

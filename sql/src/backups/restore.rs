@@ -23,7 +23,7 @@ use schema_changes::restore::{self, Reservation, Selection, Source};
 use schema_changes::{CatalogChange, CatalogUpdate};
 use session::Server;
 use sql_base::records::{self, write};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -107,7 +107,10 @@ fn clean_up(task: &RestoreTask, txn: &dyn KvWrites) -> SqlResult<()> {
 
 pub(super) fn begin_change(task: &RestoreTask, catalog: &Catalog) -> SqlResult<CatalogChange> {
     if catalog.role(task.role).is_none() {
-        return Err(SqlError::new("42704", "the role that started the restore was dropped"));
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            "the role that started the restore was dropped",
+        ));
     }
     Ok(CatalogChange::new(catalog, task.database, task.role, &task.search_path))
 }
@@ -252,7 +255,10 @@ async fn apply(
 async fn insert(txn: &dyn KvWrites, rows: core_domain::PackedRows) -> SqlResult<()> {
     match txn.insert(rows, WaitPolicy::Wait(None)).await? {
         // The node that has taken the job over was faster.
-        Some(key) => Err(SqlError::new("40001", format!("{key} has been restored already"))),
+        Some(key) => Err(SqlError::new(
+            sqlstate::SERIALIZATION_FAILURE,
+            format!("{key} has been restored already"),
+        )),
         None => Ok(()),
     }
 }

@@ -12,7 +12,7 @@ use datum::{Datum, SqlType};
 use executor::execution::ExecContext;
 use executor::sequence::resets::{LockedSequence, Reset};
 use schema_changes::restore::{NumberedColumn, Restored};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeSet;
 
 /// Numbers in the last of so many parts of a sequence's range are taken for placeholders.
@@ -28,7 +28,10 @@ pub(super) struct Advanced {
 
 pub(super) fn state_in(snapshot: &Snapshot, sequence: Oid) -> SqlResult<SequenceState> {
     let state = snapshot.rows.get(&sequence_key(sequence)).ok_or_else(|| {
-        SqlError::new("XX001", format!("the backup has no value for sequence {sequence}"))
+        SqlError::new(
+            sqlstate::DATA_CORRUPTED,
+            format!("the backup has no value for sequence {sequence}"),
+        )
     })?;
     Ok(SequenceState::decode(state)?)
 }

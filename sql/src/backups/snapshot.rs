@@ -9,7 +9,7 @@ use core_domain::{Key, Span, Timestamp, Value};
 use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
 use session::server::cluster_settings;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 
 const FILES_AT_ONCE: usize = 8;
@@ -67,7 +67,7 @@ impl Snapshot {
         let (of_catalog, rows): (BTreeMap<Key, Value>, _) =
             rows.into_iter().partition(|(key, _)| key.is_catalog());
         let catalog = Catalog::load(of_catalog)?
-            .ok_or_else(|| SqlError::new("XX001", "the backup has no catalog"))?;
+            .ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "the backup has no catalog"))?;
         let last = chain
             .links
             .iter()

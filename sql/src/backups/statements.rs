@@ -15,7 +15,7 @@ use session::moments::{self, Named};
 use session::server::caller::{Caller, goes_on};
 use session::server::services::BackupService;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 #[async_trait]
 impl BackupService for Backups {
@@ -125,7 +125,7 @@ async fn run_job(
 
 /// A cancelled statement cancels its job. A session that is ended does not.
 async fn give_up_job(caller: &Caller<'_>, id: u64, error: SqlError) -> SqlError {
-    if error.sqlstate != "57014" {
+    if error.sqlstate != sqlstate::QUERY_CANCELED {
         return error.with_detail(goes_on(id));
     }
     match caller.server.cancel_job(id).await {

@@ -17,7 +17,7 @@ use jobs::{Run, Task, persistently, store};
 use session::Server;
 use session::server::catalog_cache;
 use sql_base::records;
-use sql_error::{About, SqlError, SqlResult};
+use sql_error::{About, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -72,7 +72,11 @@ async fn next_needed_key(
     if needed.iter().any(|span| span.contains(key)) {
         let reason = "the last changes of a dropped table cannot be read";
         let ends_chain = waited >= DROPPED_TABLE_TIMEOUT;
-        return Err(if ends_chain { SqlError::new("72000", reason) } else { error });
+        return Err(if ends_chain {
+            SqlError::new(sqlstate::SNAPSHOT_TOO_OLD, reason)
+        } else {
+            error
+        });
     }
     needed.extend(tables.into_iter().map(|(span, _)| span));
     // A restore writes its rows before the catalog has their tables.

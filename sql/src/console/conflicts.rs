@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use session::Server;
 use session::server::peers::Question;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -146,7 +146,8 @@ async fn read_conflicts(server: &Server) -> SqlResult<(Arc<dyn KvTransaction>, V
         return Ok(read);
     }
     let nearest = tokio::time::timeout(READ_TIMEOUT, read(ConsistencyLevel::Eventual)).await;
-    nearest.map_err(|_| SqlError::new("58030", "no replica of the system range answers"))?
+    nearest
+        .map_err(|_| SqlError::new(sqlstate::IO_ERROR, "no replica of the system range answers"))?
 }
 
 /// Of the tables that `rights` may read. Also returns how many are open.

@@ -36,7 +36,7 @@ use session::{Server, shown_state};
 use settings::registry::{SPECS, position};
 use settings::{Settings, system};
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 use system_tables::{HIDDEN_TEXT, JobInfo};
@@ -191,10 +191,13 @@ pub async fn interrupt_session(
         .await?;
     match server.signal(pid, if terminate { Signal::Terminate } else { Signal::Cancel }).await {
         Ok(true) => Ok(()),
-        Ok(false) => Err(SqlError::new("42704", format!("session {pid} does not exist"))),
-        Err(reason) => {
-            Err(SqlError::new("58030", format!("could not reach session {pid}: {reason}")))
+        Ok(false) => {
+            Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("session {pid} does not exist")))
         }
+        Err(reason) => Err(SqlError::new(
+            sqlstate::IO_ERROR,
+            format!("could not reach session {pid}: {reason}"),
+        )),
     }
 }
 

@@ -11,7 +11,7 @@ use session::monitor::statements::StatementKey;
 use session::monitor::{milliseconds, span_infos};
 use session::server::peers::Question;
 use session::{InternalRole, InternalSession, Server};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 use system_tables::{SpanInfo, StatementInfo};
@@ -125,8 +125,9 @@ pub fn statement<'a>(
             |info: &StatementInfo| (info.role, info.database, info.id) == (role, database, id);
         let info =
             all.statements.into_iter().find(is_it).filter(|_| viewer.rights.sees_activity_of(role));
-        let info =
-            info.ok_or_else(|| SqlError::new("42704", "no node has statistics of this statement"))?;
+        let info = info.ok_or_else(|| {
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, "no node has statistics of this statement")
+        })?;
         let statement = StatementRow::new(info, &catalog);
         let samples = samples.into_iter().flatten().chain(server.monitor.samples.get(&key));
         let slowest = samples.max_by_key(|sample| sample.trace.duration());

@@ -4,7 +4,7 @@ use catalog::Rights;
 use login::{Method, Rule, Transport};
 use session::Server;
 use settings::Actor;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -129,7 +129,8 @@ pub async fn viewer(
     address: IpAddr,
     is_tls: bool,
 ) -> SqlResult<Viewer> {
-    let void = || SqlError::new("28000", "the login has expired");
+    let void =
+        || SqlError::new(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, "the login has expired");
     if !still_holds(server, credential, Transport::Tcp { address, is_tls }).await? {
         return Err(void());
     }

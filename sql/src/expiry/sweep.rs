@@ -11,7 +11,7 @@ use executor::table_code::{IndexCode, TableCode};
 use jobs::Run;
 use session::{Server, Session};
 use sql_base::Row;
-use sql_error::{About, SqlError, SqlResult};
+use sql_error::{About, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -58,7 +58,7 @@ impl Target {
             catalog.partition_tree(oid).into_iter().find(|own| !is_trusted(own.owner))
         {
             return Err(SqlError::new(
-                "42501",
+                sqlstate::INSUFFICIENT_PRIVILEGE,
                 format!("partition \"{}\" has another owner than its table", other.name),
             ));
         }
@@ -76,7 +76,7 @@ impl Target {
                 "table \"{}\" has another owner than its partition, and an index that calls a function",
                 other.name
             );
-            return Err(SqlError::new("42501", message));
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
         let only = if table.is_partitioned() { "" } else { "ONLY " };
         let key = table.primary_key_ordinals().into_iter().map(|at| &table.columns[at]);
@@ -153,15 +153,17 @@ pub(super) async fn sweep(run: &Run<Server>, table: Oid) -> SqlResult<Option<Str
     session.close().await;
     match (outcome, failure) {
         // The table is locked. The job repeats this class of errors, and health shows a lock.
-        (Err(error), _) if is_wait(&error) => Err(SqlError::new("40P01", &error.message)),
+        (Err(error), _) if is_wait(&error) => {
+            Err(SqlError::new(sqlstate::DEADLOCK_DETECTED, &error.message))
+        }
         // The session was ended, perhaps with its node.
         (Err(error), _) if error.sqlstate.starts_with("57P") => {
-            Err(SqlError::new("40001", &error.message))
+            Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, &error.message))
         }
         (Err(error), _) => Err(error),
         // Not the error's own SQLSTATE, which a trigger could choose so that the job is repeated.
         (Ok(()), Some(error)) => Err(SqlError::new(
-            "55000",
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
             format!("expired rows that could not be deleted: {skipped}; {:.1000}", error.message),
         )),
         (Ok(()), None) => Ok((skipped > 0)
@@ -170,7 +172,7 @@ pub(super) async fn sweep(run: &Run<Server>, table: Oid) -> SqlResult<Option<Str
 }
 
 fn is_wait(error: &SqlError) -> bool {
-    ["55P03", "40P01"].contains(&error.sqlstate.as_str())
+    [sqlstate::LOCK_NOT_AVAILABLE, sqlstate::DEADLOCK_DETECTED].contains(&error.sqlstate.as_str())
 }
 
 impl Sweep<'_> {
@@ -247,7 +249,8 @@ impl Sweep<'_> {
         match deleted.await {
             Ok(_) => {}
             Err(error)
-                if error.sqlstate == "40001" || matches!(error.about, Some(About::Range(_))) =>
+                if error.sqlstate == sqlstate::SERIALIZATION_FAILURE
+                    || matches!(error.about, Some(About::Range(_))) =>
             {
                 return Err(error);
             }
@@ -279,7 +282,7 @@ impl Sweep<'_> {
     async fn check_target(&mut self) -> SqlResult<()> {
         match Target::find(self.target.oid, &*self.run.server.catalog.refresh().await?)? {
             Some(target) if target == self.target => Ok(()),
-            _ => Err(SqlError::new("40001", "the table was changed")),
+            _ => Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the table was changed")),
         }
     }
 }

@@ -9,7 +9,7 @@ use datum::Lsn;
 use parking_lot::Mutex;
 use session::{Server, SessionCore};
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -73,7 +73,7 @@ impl Claim {
             }
             if !waits && began.elapsed() >= RELEASE_WAIT {
                 return Err(SqlError::new(
-                    "55006",
+                    sqlstate::OBJECT_IN_USE,
                     format!("replication slot \"{name}\" is active for PID {}", holder.pid),
                 ));
             }
@@ -91,7 +91,7 @@ impl Claim {
         let (claim, slot) = Self::take(server, core, name, false).await?;
         if slot.database != core.database_oid {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("replication slot \"{name}\" was not created in this database"),
             ));
         }
@@ -196,7 +196,12 @@ impl Shared {
             match self.update(|_| {}).await {
                 Ok((_, Some(_))) => {}
                 Ok((_, None)) => self.progress.lock().failure = Some(slots::lost(&self.name)),
-                Err(error) if matches!(error.sqlstate.as_str(), "42704" | "55006") => {
+                Err(error)
+                    if matches!(
+                        error.sqlstate.as_str(),
+                        sqlstate::UNDEFINED_OBJECT | sqlstate::OBJECT_IN_USE
+                    ) =>
+                {
                     self.progress.lock().failure = Some(error);
                     return;
                 }
@@ -218,7 +223,7 @@ impl Shared {
         let mut slot = slots::lock(&*txn, name).await?;
         let Some(holder) = slot.holder.as_mut().filter(|holder| holder.claim == self.token) else {
             return Err(SqlError::new(
-                "55006",
+                sqlstate::OBJECT_IN_USE,
                 format!("replication slot \"{name}\" was taken over by another session"),
             ));
         };

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use pgstream::{Command, Snapshot};
 use session::{Block, Session, failed_block, require_replication};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 pub enum Reply {
     /// The command's tag, and its row if it has one.
@@ -103,7 +103,7 @@ async fn carry_out_command(session: &mut Session, command: Command) -> SqlResult
         }
         Command::Start { .. } if session.txn.block != Block::None => {
             return Err(SqlError::new(
-                "25001",
+                sqlstate::ACTIVE_SQL_TRANSACTION,
                 "START_REPLICATION cannot run inside a transaction block",
             ));
         }
@@ -129,7 +129,10 @@ fn check_block_for(session: &Session, snapshot: Snapshot) -> SqlResult<()> {
         Snapshot::Nothing if !is_fresh => "must be called before any query of its transaction",
         _ => return Ok(()),
     };
-    Err(SqlError::new("25001", format!("CREATE_REPLICATION_SLOT ... {demand}")))
+    Err(SqlError::new(
+        sqlstate::ACTIVE_SQL_TRANSACTION,
+        format!("CREATE_REPLICATION_SLOT ... {demand}"),
+    ))
 }
 
 fn one_row(tag: &'static str, names: [&str; 4], row: [Datum; 4]) -> Reply {

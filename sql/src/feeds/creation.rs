@@ -13,7 +13,7 @@ use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::{AuditKind, TableId, Timestamp};
 use session::{Server, SessionCore};
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// What `max_replication_slots` shows.
@@ -66,12 +66,17 @@ async fn register(
     let (mut others, catalog) = (slots::all(&*txn).await?, server.catalog.refresh().await?);
     others.retain(|other| catalog.database(other.database).is_some());
     if others.iter().any(|other| other.name == name) {
-        return Err(SqlError::new("42710", format!("replication slot \"{name}\" already exists")));
+        return Err(SqlError::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("replication slot \"{name}\" already exists"),
+        ));
     }
     if others.len() >= SLOTS_MAX {
-        return Err(
-            SqlError::new("53400", "all replication slots are in use").with_hint("Drop one.")
-        );
+        return Err(SqlError::new(
+            sqlstate::CONFIGURATION_LIMIT_EXCEEDED,
+            "all replication slots are in use",
+        )
+        .with_hint("Drop one."));
     }
     let log = slots::set_change_log(server, &*txn, database, true)
         .await?

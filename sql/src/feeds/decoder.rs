@@ -19,7 +19,7 @@ use datum::{Lsn, TypeContext};
 use executor::change_log::{LoggedRoute, Record};
 use pgstream::pgoutput::Message;
 use session::{Server, SessionCore};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -116,7 +116,7 @@ impl Decoder {
         let (log, confirmed, hold) = claim.start().await?;
         if position::restart_for(from) > server.kv.now().await? {
             return Err(SqlError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("requested starting point {from} is ahead of this cluster"),
             ));
         }

@@ -1,7 +1,7 @@
 //! The options of `pgoutput` (manual, 54.5.1).
 
 use schema_changes::publication::boolean_option;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeSet;
 
 pub(crate) const PUBLICATIONS_MAX: usize = 1000;
@@ -36,19 +36,23 @@ impl StreamOptions {
                 ("two_phase", _) => refuse_two_phase(value)?,
                 _ => {
                     return Err(SqlError::new(
-                        "22023",
+                        sqlstate::INVALID_PARAMETER_VALUE,
                         format!("unrecognized pgoutput option: {name}"),
                     ));
                 }
             }
         }
-        let missing =
-            |name: &str| Err(SqlError::new("22023", format!("option \"{name}\" missing")));
+        let missing = |name: &str| {
+            Err(SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("option \"{name}\" missing"),
+            ))
+        };
         match options.iter().any(|(name, _)| name == "proto_version") {
             false => missing("proto_version"),
             true if parsed.publications.is_empty() => missing("publication_names"),
             true if parsed.publications.len() > PUBLICATIONS_MAX => Err(SqlError::new(
-                "54000",
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 format!("a stream may have at most {PUBLICATIONS_MAX} publications"),
             )),
             true => Ok(parsed),
@@ -60,7 +64,10 @@ pub(crate) fn is_origin_none(value: &str) -> SqlResult<bool> {
     match value.to_ascii_lowercase().as_str() {
         "none" => Ok(true),
         "any" => Ok(false),
-        _ => Err(SqlError::new("22023", format!("unrecognized origin value: \"{value}\""))),
+        _ => Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("unrecognized origin value: \"{value}\""),
+        )),
     }
 }
 

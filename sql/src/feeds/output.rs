@@ -11,7 +11,7 @@ use expr::{EvalContext, Expr, NoSession};
 use pgstream::pgoutput::{Column, Field, Message, OldRow, Relation, Tuple};
 use session::reg_name_in;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::schema::ReplicaIdentity;
 
@@ -55,7 +55,7 @@ impl TableOutput {
                     "cannot use different column lists for table \"{schema}.{}\" in different publications",
                     relation.name
                 );
-                return Err(SqlError::new("0A000", message));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             let filter = route.filter.as_ref().map(|(listing, logged)| {
                 // The text of a listing that still exists has followed renames.
@@ -191,7 +191,12 @@ impl TableOutput {
 /// # Errors
 /// XX001.
 pub(super) fn logged_table(oid: u32, catalog: &Catalog) -> SqlResult<&TableDescriptor> {
-    let unknown = || SqlError::new("XX001", format!("a change log names the unknown table {oid}"));
+    let unknown = || {
+        SqlError::new(
+            sqlstate::DATA_CORRUPTED,
+            format!("a change log names the unknown table {oid}"),
+        )
+    };
     catalog.table(oid).map(Arc::as_ref).ok_or_else(unknown)
 }
 

@@ -13,7 +13,7 @@
 
 use core_domain::{KvStore, Timestamp};
 use datum::Lsn;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::time::Duration;
 
 /// Positions stay below 2^63 until the year 2109.
@@ -86,7 +86,7 @@ impl Numbering {
         self.upper_used += COMMIT_POSITIONS;
         if self.upper_used > HALF {
             return Err(SqlError::new(
-                "54000",
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
                 "too many transactions have committed in one millisecond",
             ));
         }

@@ -11,7 +11,7 @@ use core_domain::change_log::{entries, writer_of};
 use core_domain::history::{Export, ExportedVersion, Versions};
 use core_domain::{KvStore, TableId, Timestamp, TxnId};
 use executor::change_log::Record;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 
 /// A larger entry is only counted at first, and read again when its turn comes.
@@ -154,5 +154,5 @@ impl Exported {
 }
 
 fn damaged() -> SqlError {
-    SqlError::new("XX001", "an entry of a change log is damaged")
+    SqlError::new(sqlstate::DATA_CORRUPTED, "an entry of a change log is damaged")
 }

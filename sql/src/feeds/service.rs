@@ -12,7 +12,7 @@ use session::server::services::{FeedService, SlotRead};
 use session::{Server, SessionCore};
 use sql_base::Row;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 #[async_trait]
@@ -53,7 +53,7 @@ impl FeedService for Feeds {
         let (_, confirmed, _) = claim.start().await?;
         if to < confirmed {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("cannot advance replication slot to {to}, minimum is {confirmed}"),
             ));
         }

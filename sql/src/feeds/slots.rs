@@ -18,7 +18,7 @@ use executor::change_log::log_of;
 use schema_changes::{CatalogChange, publication};
 use session::Server;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::time::Duration;
 
 /// Another session may claim a slot whose holder has been silent for so long.
@@ -33,11 +33,11 @@ pub(super) fn key(name: &str) -> Key {
 /// 42602, 42622.
 pub(crate) fn check_name(name: &str) -> SqlResult<()> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(SqlError::new("42622", "replication slot name is too long"));
+        return Err(SqlError::new(sqlstate::NAME_TOO_LONG, "replication slot name is too long"));
     }
     if name.is_empty() || !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
     {
-        return Err(SqlError::new("42602", format!("replication slot name \"{name}\" is invalid"))
+        return Err(SqlError::new(sqlstate::INVALID_NAME, format!("replication slot name \"{name}\" is invalid"))
             .with_hint("Replication slot names may only contain lower case letters, numbers, and the underscore character."));
     }
     Ok(())
@@ -49,7 +49,10 @@ pub(super) async fn lock(txn: &dyn KvTransaction, name: &str) -> SqlResult<Slot>
     let found =
         if check_name(name).is_ok() { records::lock_record(txn, &key(name)).await? } else { None };
     found.ok_or_else(|| {
-        SqlError::new("42704", format!("replication slot \"{name:.63}\" does not exist"))
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("replication slot \"{name:.63}\" does not exist"),
+        )
     })
 }
 
@@ -81,7 +84,7 @@ pub(super) fn live_holder(slot: &Slot, now: Timestamp) -> Option<&SlotHolder> {
 }
 
 pub(super) fn lost(name: &str) -> SqlError {
-    SqlError::new("55000", format!("can no longer access replication slot \"{name}\""))
+    SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("can no longer access replication slot \"{name}\""))
         .with_detail("It lagged by more than slot_lag_max, or while a disk was nearly full, or the cluster was recovered or restored.")
         .with_hint("Drop the slot, and copy the tables again.")
 }

@@ -32,7 +32,7 @@ use schema_changes::CatalogChange;
 use schema_changes::table::index_state;
 use session::Server;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -148,7 +148,10 @@ async fn find_target(task: &IndexTask, server: &Server) -> SqlResult<Target> {
 }
 
 fn dropped(task: &IndexTask) -> SqlError {
-    SqlError::new("42704", format!("index \"{}\" was dropped while it was being built", task.name))
+    SqlError::new(
+        sqlstate::UNDEFINED_OBJECT,
+        format!("index \"{}\" was dropped while it was being built", task.name),
+    )
 }
 
 impl Target {

@@ -21,7 +21,7 @@ use locks::prepared;
 use session::server::open_transactions::OpenTransactions;
 use session::server::peers::Question;
 use session::{Server, SessionCore};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
@@ -86,8 +86,11 @@ pub(super) async fn end(task: &IndexTask, catalog: &Catalog, run: &Run<Server>) 
             Some(txn) if task.lock_timeout.is_some_and(|limit| began.elapsed() > limit) => {
                 let detail =
                     format!("Transaction {txn} is still open, and uses table \"{}\".", table.name);
-                return Err(SqlError::new("55P03", "canceling statement due to lock timeout")
-                    .with_detail(detail));
+                return Err(SqlError::new(
+                    sqlstate::LOCK_NOT_AVAILABLE,
+                    "canceling statement due to lock timeout",
+                )
+                .with_detail(detail));
             }
             None | Some(_) => {}
         }

@@ -12,7 +12,7 @@ use core_domain::key::TABLE_KEY_HEADER;
 use jobs::{IndexTask, Run};
 use session::Server;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 #[derive(Default, PartialEq, Eq)]
@@ -55,7 +55,10 @@ pub(super) async fn compare(task: &IndexTask, run: &Run<Server>) -> SqlResult<()
     if expected == found {
         return Ok(());
     }
-    let error = SqlError::new("XX002", format!("index \"{}\" does not match its table", task.name));
+    let error = SqlError::new(
+        sqlstate::INDEX_CORRUPTED,
+        format!("index \"{}\" does not match its table", task.name),
+    );
     Err(error.with_detail(format!(
         "It has {} entries, and its rows need {}.",
         found.entries, expected.entries

@@ -13,7 +13,7 @@ use executor::write::replicated::{Destination, MISSING_ROW, RowChange};
 use pgstream::pgoutput::{Message, Relation};
 use plan::CopyDirection;
 use session::Session;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use syntax::schema::TriggerEvent;
@@ -151,7 +151,12 @@ impl Applier {
     }
 
     async fn find_target(&mut self, relation: u32) -> SqlResult<Option<(Oid, Lsn)>> {
-        let unknown = || SqlError::new("08P01", "the publisher has not described a relation");
+        let unknown = || {
+            SqlError::new(
+                sqlstate::PROTOCOL_VIOLATION,
+                "the publisher has not described a relation",
+            )
+        };
         let Relation { schema, name, .. } = self.relations.get(&relation).ok_or_else(unknown)?;
         let catalog = self.session.server().catalog.refresh().await?;
         let table = local_table(&catalog, self.subscription.database, schema, name)?.oid;
@@ -164,12 +169,12 @@ impl Applier {
             return Ok(own.copied.map(|copied| (table, copied)));
         }
         if self.tables.iter().any(|own| is_within(own.table, table)) {
-            return Err(SqlError::new("55000", format!("the subscription has partitions of \"{schema}.{name}\", and the publisher sends the table itself"))
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("the subscription has partitions of \"{schema}.{name}\", and the publisher sends the table itself"))
         .with_hint("Run ALTER SUBSCRIPTION ... REFRESH PUBLICATION WITH (copy_data = false)."));
         }
         if self.tables.iter().any(|own| (&own.source.0, &own.source.1) == (schema, name)) {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("the subscribed table \"{schema}.{name}\" was replaced by another"),
             )
             .with_hint("Run ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
@@ -184,8 +189,8 @@ impl Applier {
 
 fn conflict_counter(error: &SqlError, operation: TriggerEvent) -> Option<&'static str> {
     Some(match (error.sqlstate.as_str(), operation) {
-        ("23505", TriggerEvent::Insert) => "confl_insert_exists",
-        ("23505", _) => "confl_update_exists",
+        (sqlstate::UNIQUE_VIOLATION, TriggerEvent::Insert) => "confl_insert_exists",
+        (sqlstate::UNIQUE_VIOLATION, _) => "confl_update_exists",
         (MISSING_ROW, TriggerEvent::Update) => "confl_update_missing",
         (MISSING_ROW, _) => "confl_delete_missing",
         _ => return None,

@@ -14,7 +14,7 @@ use jobs::Run;
 use parking_lot::Mutex;
 use pgstream::{Mode, literal};
 use session::{Server, Session};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -60,7 +60,7 @@ pub(super) async fn copy_tables(
                 "table \"{}.{}\" is not published any more",
                 table.source.0, table.source.1
             );
-            return Err(SqlError::new("55000", message)
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
                 .with_hint("Run ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
         };
         queue.push((table, source));
@@ -84,7 +84,7 @@ pub(super) async fn copy_tables(
     }
     let changed = || {
         SqlError::new(
-            "40001",
+            sqlstate::SERIALIZATION_FAILURE,
             "the publisher has changed each remaining table before its copy began",
         )
     };
@@ -139,7 +139,8 @@ impl Round {
             _ if newest != at_snapshot => Ok(false),
             // Shanghai refuses the snapshot after other schema changes too.
             Err(error)
-                if error.sqlstate == "0A000" && error.message.starts_with("AS OF SYSTEM TIME") =>
+                if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED
+                    && error.message.starts_with("AS OF SYSTEM TIME") =>
             {
                 Ok(false)
             }

@@ -33,7 +33,7 @@ use datum::Lsn;
 use futures::future::BoxFuture;
 use jobs::{JobKind, Run, SubscriptionTask};
 use session::Server;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -194,10 +194,13 @@ fn is_transient(error: &SqlError) -> bool {
 }
 
 fn replaced() -> SqlError {
-    SqlError::new("57014", "the subscription was changed")
+    SqlError::new(sqlstate::QUERY_CANCELED, "the subscription was changed")
 }
 
 /// A commit whose outcome was unknown has taken effect after all.
 fn done_already() -> SqlError {
-    SqlError::new("40001", "an earlier attempt has applied the same changes")
+    SqlError::new(
+        sqlstate::SERIALIZATION_FAILURE,
+        "an earlier attempt has applied the same changes",
+    )
 }

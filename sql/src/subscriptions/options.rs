@@ -5,7 +5,7 @@ use crate::feeds::slots::check_name;
 use catalog::feeds::Subscription;
 use datum::Lsn;
 use schema_changes::publication::boolean_option;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// Those that have not been used yet.
 pub(crate) struct Options(pub Vec<(String, String)>);
@@ -45,7 +45,10 @@ impl Options {
         if let Some(seconds) = self.take("stop_timeout") {
             let seconds = (seconds != "none").then(|| seconds.parse::<u32>()).transpose();
             stored.stop_timeout_s = seconds.map_err(|_| {
-                SqlError::new("22023", "stop_timeout must be a number of seconds, or NONE")
+                SqlError::new(
+                    sqlstate::INVALID_PARAMETER_VALUE,
+                    "stop_timeout must be a number of seconds, or NONE",
+                )
             })?;
         }
         if let Some(origin) = self.take("origin") {
@@ -62,7 +65,7 @@ impl Options {
     pub fn finish(self) -> SqlResult<()> {
         match self.0.first() {
             Some((name, _)) => Err(SqlError::new(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("unrecognized subscription parameter: \"{name}\""),
             )),
             None => Ok(()),

@@ -5,7 +5,7 @@ use catalog::{Catalog, Relation, Rights, TableDescriptor};
 use datum::Lsn;
 use pgstream::{Client, ConnInfo, Mode, TextRow, identifier, literal};
 use session::Server;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -34,12 +34,15 @@ pub(super) fn connection_of(
     let mut info: ConnInfo = subscription.connection.0.parse()?;
     info.requires_password = !is_superuser && subscription.options.requires_password;
     if info.requires_password && info.get("password").is_none() {
-        return Err(SqlError::new("2F003", "password is required")
-            .with_detail("Non-superusers must provide a password in the connection string."));
+        return Err(SqlError::new(
+            sqlstate::PROHIBITED_SQL_STATEMENT_ATTEMPTED,
+            "password is required",
+        )
+        .with_detail("Non-superusers must provide a password in the connection string."));
     }
     if info.requires_password && info.names_files() {
         return Err(SqlError::new(
-            "42501",
+            sqlstate::INSUFFICIENT_PRIVILEGE,
             "only a superuser may name files in a connection string",
         ));
     }
@@ -57,10 +60,13 @@ pub(super) fn local_table<'a>(
     match catalog.schema_oid(database, schema).and_then(|schema| catalog.relation(schema, name)) {
         Some(Relation::Table(table)) if table.is_publishable() => Ok(table),
         Some(_) => Err(SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("cannot use relation \"{schema}.{name}\" as logical replication target"),
         )),
-        None => Err(SqlError::new("42P01", format!("relation \"{schema}.{name}\" does not exist"))),
+        None => Err(SqlError::new(
+            sqlstate::UNDEFINED_TABLE,
+            format!("relation \"{schema}.{name}\" does not exist"),
+        )),
     }
 }
 
@@ -80,7 +86,11 @@ impl Publisher {
         match Client::connect(&info, mode, server.config.dialer.as_ref()).await {
             Ok(client) => Ok(Self { client }),
             Err(error) => Err(SqlError::new(
-                if error.sqlstate == "2F003" { "2F003" } else { "08006" },
+                if error.sqlstate == sqlstate::PROHIBITED_SQL_STATEMENT_ATTEMPTED {
+                    sqlstate::PROHIBITED_SQL_STATEMENT_ATTEMPTED
+                } else {
+                    sqlstate::CONNECTION_FAILURE
+                },
                 format!("could not connect to the publisher: {error}"),
             )),
         }
@@ -104,7 +114,7 @@ impl Publisher {
     /// Returns whether it was there.
     pub async fn drop_slot(&mut self, name: &str) -> SqlResult<bool> {
         match self.client.query(&format!("DROP_REPLICATION_SLOT {} WAIT", identifier(name))).await {
-            Err(error) if error.sqlstate == "42704" => Ok(false),
+            Err(error) if error.sqlstate == sqlstate::UNDEFINED_OBJECT => Ok(false),
             dropped => Ok(dropped.map(|_| true)?),
         }
     }
@@ -118,7 +128,7 @@ impl Publisher {
         );
         let missing = |_| {
             SqlError::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("replication slot \"{slot}\" does not exist on the publisher"),
             )
         };
@@ -197,14 +207,14 @@ impl Publisher {
         let slot = subscription.slot.as_deref().unwrap_or_default();
         if let Some(name) = self.missing_publications(publications).await?.first() {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("publication \"{name}\" does not exist on the publisher"),
             ));
         }
         let confirmed = self.confirmed_position(subscription).await?;
         if *applied > self.client.row("IDENTIFY_SYSTEM").await?.parse(2)? {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("the subscription is at {applied}, which the publisher has not reached"),
             )
             .with_detail("The publisher is another server, or has lost transactions."));
@@ -213,7 +223,7 @@ impl Publisher {
             let message = format!(
                 "replication slot \"{slot}\" is at {confirmed}, and the subscription only at {applied}"
             );
-            return Err(SqlError::new("55000", message).with_hint(format!("To go on without the changes in between, run ALTER SUBSCRIPTION ... SKIP (lsn = '{confirmed}').")));
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(format!("To go on without the changes in between, run ALTER SUBSCRIPTION ... SKIP (lsn = '{confirmed}').")));
         }
         let command = format!(
             "START_REPLICATION SLOT {} LOGICAL {applied} (proto_version '1', publication_names {}, binary '{}'{})",

@@ -18,7 +18,7 @@ use pgstream::Mode;
 use plan::{DdlPlan, Tag};
 use session::server::caller::Caller;
 use session::server::services::{SubscriptionService, SubscriptionStatement};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::options::SubscriptionAction;
 use syntax::schema::{ListEdit, Secret};
@@ -44,7 +44,7 @@ impl Command<'_> {
     ) -> SqlResult<()> {
         let (server, txn) = (self.caller.server, &*self.txn);
         if !self.rights.is_unrestricted() && !self.rights.inherits(CREATE_SUBSCRIPTION) {
-            return Err(SqlError::new("42501", "permission denied to create subscription")
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, "permission denied to create subscription")
                 .with_detail("Only roles with privileges of the \"pg_create_subscription\" role may create subscriptions."));
         }
         let mut own = Subscription {
@@ -58,7 +58,7 @@ impl Command<'_> {
         };
         if store::all(txn).await?.len() >= SUBSCRIPTIONS_MAX {
             return Err(SqlError::new(
-                "53400",
+                sqlstate::CONFIGURATION_LIMIT_EXCEEDED,
                 format!("a cluster may have at most {SUBSCRIPTIONS_MAX} subscriptions"),
             ));
         }
@@ -74,8 +74,13 @@ impl Command<'_> {
         options.finish()?;
         if !connects && copies || (!connects || own.slot.is_none()) && (creates_slot || is_enabled)
         {
-            return Err(SqlError::new("42601", "mutually exclusive subscription options")
-                .with_detail("enabled and create_slot need connect and a slot name. copy_data needs connect."));
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "mutually exclusive subscription options",
+            )
+            .with_detail(
+                "enabled and create_slot need connect and a slot name. copy_data needs connect.",
+            ));
         }
         self.check_login(&own)?;
         own.oid = server
@@ -140,7 +145,7 @@ impl Command<'_> {
             }
             A::Owner(role) => {
                 return Err(SqlError::new(
-                    "42501",
+                    sqlstate::INSUFFICIENT_PRIVILEGE,
                     format!("must be able to SET ROLE \"{}\"", self.catalog.role_name(*role)),
                 ));
             }
@@ -154,12 +159,15 @@ impl Command<'_> {
         }
         if own.skip.is_some_and(|skip| skip < own.applied) {
             return Err(SqlError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("skip WAL location must be greater than origin LSN {}", own.applied),
             ));
         }
         if is_enabled && own.slot.is_none() {
-            return Err(SqlError::new("55000", "an enabled subscription must have a slot name"));
+            return Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "an enabled subscription must have a slot name",
+            ));
         }
         if own.options.has_failover != had_failover {
             return Err(SqlError::unsupported("ALTER SUBSCRIPTION ... SET (failover)"));
@@ -250,7 +258,7 @@ impl Command<'_> {
     async fn connect(&self, own: &Subscription, must_be_alone: bool) -> SqlResult<Publisher> {
         if must_be_alone && self.caller.in_block {
             return Err(SqlError::new(
-                "25001",
+                sqlstate::ACTIVE_SQL_TRANSACTION,
                 format!("{} cannot run inside a transaction block", self.tag.0),
             ));
         }
@@ -278,9 +286,10 @@ impl Command<'_> {
         store::lock_names(&*self.txn, database).await?;
         self.txn.begin_statement(StatementMode::Write).await?;
         match self.find(name).await? {
-            Some(_) => {
-                Err(SqlError::new("42710", format!("subscription \"{name}\" already exists")))
-            }
+            Some(_) => Err(SqlError::new(
+                sqlstate::DUPLICATE_OBJECT,
+                format!("subscription \"{name}\" already exists"),
+            )),
             None => Ok(name.to_owned()),
         }
     }
@@ -292,7 +301,10 @@ impl Command<'_> {
         {
             return Ok(());
         }
-        Err(SqlError::new("42501", format!("must be owner of subscription {}", own.name)))
+        Err(SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            format!("must be owner of subscription {}", own.name),
+        ))
     }
 
     fn check_login(&self, own: &Subscription) -> SqlResult<()> {
@@ -323,33 +335,36 @@ fn edit_publications(own: &mut Subscription, edit: ListEdit, names: &[String]) -
             (false, false) if list.len() < PUBLICATIONS_MAX => list.push(name.clone()),
             (false, false) => {
                 return Err(SqlError::new(
-                    "54000",
+                    sqlstate::PROGRAM_LIMIT_EXCEEDED,
                     format!("a subscription may have at most {PUBLICATIONS_MAX} publications"),
                 ));
             }
             (true, false) => {
                 return Err(SqlError::new(
-                    "42710",
+                    sqlstate::DUPLICATE_OBJECT,
                     format!("publication name \"{name}\" used more than once"),
                 ));
             }
             (false, true) => {
                 return Err(SqlError::new(
-                    "42P17",
+                    sqlstate::INVALID_OBJECT_DEFINITION,
                     format!("publication \"{name}\" is not in subscription \"{}\"", own.name),
                 ));
             }
         }
     }
     if list.is_empty() {
-        Err(SqlError::new("42P17", "cannot drop all the publications from a subscription"))
+        Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "cannot drop all the publications from a subscription",
+        ))
     } else {
         Ok(())
     }
 }
 
 fn missing(name: &str) -> SqlError {
-    SqlError::new("42704", format!("subscription \"{name}\" does not exist"))
+    SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("subscription \"{name}\" does not exist"))
 }
 
 pub(crate) struct Subscriptions;

@@ -11,7 +11,7 @@ use core_domain::{Key, KvStore, KvTransaction, Span};
 use executor::execution::ExecContext;
 use plan::DdlPlan;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 const SUBSCRIPTIONS: &str = "feeds/subscriptions/";
 
@@ -92,14 +92,14 @@ pub(super) async fn refuse_drop(
                 "database \"{}\" is being used by logical replication subscription",
                 database.name
             );
-            return Err(SqlError::new("55006", message));
+            return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
         }
         if roles.contains(&own.owner) {
             let message = format!(
                 "role \"{}\" cannot be dropped because some objects depend on it",
                 ctx.catalog.role_name(own.owner)
             );
-            return Err(SqlError::new("2BP01", message)
+            return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
                 .with_detail(format!("owner of subscription {}", own.name)));
         }
     }

@@ -12,7 +12,7 @@ use pgstream::pgoutput::Message;
 use pgstream::{Feedback, Frame, Mode};
 use session::Server;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -100,7 +100,10 @@ impl Stream<'_> {
         match frame {
             Some(frame) => self.take(frame).await?,
             None if self.heard.elapsed() > SILENCE_MAX => {
-                return Err(SqlError::new("08006", "the publisher has stopped answering"));
+                return Err(SqlError::new(
+                    sqlstate::CONNECTION_FAILURE,
+                    "the publisher has stopped answering",
+                ));
             }
             None => {}
         }
@@ -153,7 +156,7 @@ impl Stream<'_> {
         own.options.stop_at = None;
         store::save(&*txn, &own)?;
         txn.commit().await?;
-        Err(SqlError::new("40001", "stop_lsn has timed out"))
+        Err(SqlError::new(sqlstate::SERIALIZATION_FAILURE, "stop_lsn has timed out"))
     }
 
     async fn take(&mut self, frame: Frame) -> SqlResult<()> {
@@ -193,7 +196,7 @@ impl Stream<'_> {
             }
             (Message::Begin { .. }, _) | (_, false) => {
                 return Err(SqlError::new(
-                    "08P01",
+                    sqlstate::PROTOCOL_VIOLATION,
                     "the publisher has sent a message out of order",
                 ));
             }

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use plan::{CopyDirection, CopyPlan, Plan};
 use session::{Server, Session};
 use settings::{Delegate, Effective};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 const SETTINGS: [(&str, &str); 3] =
@@ -58,7 +58,10 @@ pub(super) fn hold_subscribed<'a>(
         let (Plan::Copy(copy), true) =
             (&plan.planned.plan, qualified(&ctx.catalog, held.schema, &held.name) == name)
         else {
-            return Err(SqlError::new("40001", "a subscribed table was renamed"));
+            return Err(SqlError::new(
+                sqlstate::SERIALIZATION_FAILURE,
+                "a subscribed table was renamed",
+            ));
         };
         authorize_subscriber(session.effective(), subscription, held, &ctx.catalog)?;
         mark_replicated(session, held, &ctx.catalog)?;
@@ -129,7 +132,7 @@ fn authorize_subscriber(
         if !rights.may_become(table.owner, catalog) {
             let [from, to] = [subscription.owner, table.owner].map(|role| catalog.role_name(role));
             return Err(SqlError::new(
-                "42501",
+                sqlstate::INSUFFICIENT_PRIVILEGE,
                 format!("role \"{from}\" cannot SET ROLE to \"{to}\""),
             ));
         }
@@ -143,7 +146,7 @@ fn authorize_subscriber(
             "cannot replicate into relation with row-level security enabled: \"{}\"",
             table.name
         );
-        return Err(SqlError::new("0A000", message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     // SELECT, because errors show the values of rows.
     let needed = [Privileges::SELECT, Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE];
@@ -171,5 +174,7 @@ fn read_no_columns(plan: &mut CopyPlan) {
 }
 
 fn subscribed(catalog: &Catalog, table: Oid) -> SqlResult<&Arc<TableDescriptor>> {
-    catalog.table(table).ok_or_else(|| SqlError::new("42P01", "a subscribed table was dropped"))
+    catalog
+        .table(table)
+        .ok_or_else(|| SqlError::new(sqlstate::UNDEFINED_TABLE, "a subscribed table was dropped"))
 }

@@ -2,7 +2,7 @@
 //! time that planning takes. docs/reference/limits.md lists them. How far binding may expand a statement is `expr::Resolver::grow`.
 
 use crate::error::Result;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Tokens in one query string. A literal is one token, however long.
 const TOKENS_MAX: usize = 5_000_000;
@@ -30,30 +30,30 @@ fn check(count: usize, max: usize, sqlstate: &'static str, what: &str, unit: &st
 }
 
 pub(crate) fn check_tokens(count: usize) -> Result<()> {
-    check(count, TOKENS_MAX, "54000", "a query string", "tokens").map_err(|error| {
-        error.with_hint("Send the statements one by one, or load the rows with COPY.")
-    })
+    check(count, TOKENS_MAX, sqlstate::PROGRAM_LIMIT_EXCEEDED, "a query string", "tokens").map_err(
+        |error| error.with_hint("Send the statements one by one, or load the rows with COPY."),
+    )
 }
 
 pub(crate) fn check_list(count: usize) -> Result<()> {
-    check(count, LIST_ITEMS_MAX, "54000", "lists", "items")
+    check(count, LIST_ITEMS_MAX, sqlstate::PROGRAM_LIMIT_EXCEEDED, "lists", "items")
 }
 
 /// `what` is plural: "target lists".
 pub fn check_columns(what: &str, count: usize) -> Result<()> {
-    check(count, COLUMNS_MAX, "54011", what, "entries")
+    check(count, COLUMNS_MAX, sqlstate::TOO_MANY_COLUMNS, what, "entries")
 }
 
 pub fn check_join_columns(count: usize) -> Result<()> {
-    check(count, JOIN_COLUMNS_MAX, "54000", "joins", "columns")
+    check(count, JOIN_COLUMNS_MAX, sqlstate::PROGRAM_LIMIT_EXCEEDED, "joins", "columns")
 }
 
 pub fn check_subqueries(count: usize) -> Result<()> {
-    check(count, SUBQUERIES_MAX, "54001", "a clause", "subqueries")
+    check(count, SUBQUERIES_MAX, sqlstate::STATEMENT_TOO_COMPLEX, "a clause", "subqueries")
 }
 
 pub fn check_plan_depth(depth: usize) -> Result<()> {
-    check(depth, PLAN_DEPTH_MAX, "54001", "a plan", "levels").map_err(|error| {
-        error.with_hint("Simplify the statement: its views or queries nest too deep.")
-    })
+    check(depth, PLAN_DEPTH_MAX, sqlstate::STATEMENT_TOO_COMPLEX, "a plan", "levels").map_err(
+        |error| error.with_hint("Simplify the statement: its views or queries nest too deep."),
+    )
 }

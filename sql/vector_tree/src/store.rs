@@ -3,6 +3,7 @@
 use crate::Point;
 use async_trait::async_trait;
 use bytes::Bytes;
+use sql_error::sqlstate;
 
 /// Where a row belongs.
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ pub struct Damaged;
 
 impl From<Damaged> for sql_error::SqlError {
     fn from(_: Damaged) -> Self {
-        Self::new("XX002", "a vector index is damaged")
+        Self::new(sqlstate::INDEX_CORRUPTED, "a vector index is damaged")
             .with_hint("Drop the index, and create it again.")
     }
 }

@@ -12,7 +12,7 @@ use catalog::{
     CommentKey, DatabaseDescriptor, ObjectKey, Oid, Result, RoleDescriptor, SchemaDescriptor,
     SequenceDescriptor, TableDescriptor, ViewDescriptor,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 impl CatalogChange {
@@ -79,7 +79,9 @@ impl CatalogChange {
     }
 
     pub(crate) fn edit_type(&self, oid: Oid) -> Result<TypeDescriptor> {
-        let missing = || SqlError::new("42704", format!("type with OID {oid} does not exist"));
+        let missing = || {
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist"))
+        };
         Ok(TypeDescriptor::clone(self.catalog.defined_type(oid).ok_or_else(missing)?))
     }
 

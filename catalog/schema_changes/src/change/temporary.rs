@@ -8,7 +8,7 @@ use catalog::temporary::{
 };
 use catalog::{Oid, Result, SchemaDescriptor, statistics};
 use core_domain::TableId;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use syntax::schema::{OnCommit, TEMPORARY_SCHEMA_NAME};
@@ -66,7 +66,7 @@ impl CatalogChange {
             Some(layer) => _ = layer.on_commit.insert(table, action),
             None => {
                 return Err(SqlError::new(
-                    "42P16",
+                    sqlstate::INVALID_TABLE_DEFINITION,
                     "ON COMMIT can only be used on temporary tables",
                 ));
             }

@@ -20,7 +20,7 @@ pub use locks::SchemaLocks;
 use crate::CatalogUpdate;
 use catalog::{Catalog, ObjectKey, Oid, Result, RoleDescriptor, persistence};
 use core_domain::{Key, Value, record};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 /// A committed catalog with one transaction's changes. Temporary objects are no part of it.
@@ -146,8 +146,9 @@ fn attributes(role: &RoleDescriptor) -> RoleDescriptor {
 }
 
 fn concurrent_change() -> SqlError {
-    SqlError::new("40001", "could not serialize access due to a concurrent schema change")
-        .with_detail(
-            "Another transaction has changed an object that this one changes or refers to.",
-        )
+    SqlError::new(
+        sqlstate::SERIALIZATION_FAILURE,
+        "could not serialize access due to a concurrent schema change",
+    )
+    .with_detail("Another transaction has changed an object that this one changes or refers to.")
 }

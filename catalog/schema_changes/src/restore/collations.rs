@@ -4,7 +4,7 @@ use super::copy::Copier;
 use catalog::collation::{CollationDescriptor, DEFAULT_COLLATION};
 use catalog::sql_text::mentions_collation;
 use catalog::{Oid, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Copier<'_> {
     /// For a whole database, whose schemas have their new OIDs.
@@ -69,9 +69,8 @@ impl Copier<'_> {
                         "collation \"{}\" exists, and differs from that in the backup",
                         old.name
                     );
-                    return Err(
-                        SqlError::new("42710", message).with_hint("Use RESTORE DATABASE with AS.")
-                    );
+                    return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message)
+                        .with_hint("Use RESTORE DATABASE with AS."));
                 }
             }
         }

@@ -11,7 +11,7 @@ use catalog::{
     ColumnId, ConstraintDescriptor, ConstraintKind, ForeignKey, Oid, Privileges, Result, Rights,
     TableDescriptor,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Some rows violate a restored `constraint`: marks it NOT VALID, with those that it is cloned from, and says so.
 ///
@@ -116,7 +116,9 @@ impl Copier<'_> {
     /// The table and the columns that a foreign key references here. `owner` is that of the table that gets the key.
     fn referenced(&self, key: &ForeignKey, owner: Oid) -> Result<(Oid, Vec<String>)> {
         let (source, catalog) = (self.source, &self.change.catalog);
-        let gone = || SqlError::new("42P01", "the table that it references does not exist");
+        let gone = || {
+            SqlError::new(sqlstate::UNDEFINED_TABLE, "the table that it references does not exist")
+        };
         let old = source.table(key.referenced_table).ok_or_else(gone)?;
         let found = self.copies.get(&old.oid).copied();
         let found = found.or_else(|| self.counterparts().find(Kind::Relation, old.oid));

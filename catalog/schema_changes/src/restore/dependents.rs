@@ -18,7 +18,7 @@ use catalog::definitions::{Context, Definition};
 use catalog::snapshot::references;
 use catalog::usage::{self, CallFinder};
 use catalog::{Catalog, ColumnId, Oid, Result, TableDescriptor, ViewDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 
 /// A warning names so many objects.
@@ -41,7 +41,7 @@ pub(super) fn closure(
 }
 
 pub(super) fn exists_without_it() -> SqlError {
-    SqlError::new("0A000", "RESTORE cannot add it to an object that exists")
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "RESTORE cannot add it to an object that exists")
 }
 
 impl Copier<'_> {
@@ -343,7 +343,7 @@ impl Copier<'_> {
                 Ok(is.oid())
             }
             Some((_, is)) => Err(self.another_owner(is.name(), is.owner())),
-            None => Err(SqlError::new("42P01", "its table does not exist")),
+            None => Err(SqlError::new(sqlstate::UNDEFINED_TABLE, "its table does not exist")),
         }
     }
 
@@ -382,7 +382,7 @@ impl Copier<'_> {
         let owner = self.change.catalog.role_name(owner);
         let message =
             format!("\"{name}\" is now another object, which belongs to role \"{owner}\"");
-        SqlError::new("42501", message)
+        SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
     }
 
     /// # Errors
@@ -396,7 +396,10 @@ impl Copier<'_> {
             .iter()
             .find(|(.., text)| bind(&change.catalog, change.database, *text).is_none())
         {
-            Some(_) => Err(SqlError::new("42P17", "the objects that it uses have changed")),
+            Some(_) => Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "the objects that it uses have changed",
+            )),
             None => Ok(()),
         }
     }

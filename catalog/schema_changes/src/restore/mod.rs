@@ -38,7 +38,7 @@ use catalog::{
 use copy::Copier;
 use core_domain::{Key, Span, TableId};
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -138,7 +138,7 @@ impl<'a> Source<'a> {
         let database = |name: &str| {
             let missing = || {
                 SqlError::new(
-                    "3D000",
+                    sqlstate::INVALID_CATALOG_NAME,
                     format!("database \"{name}\" does not exist in the backup at that time"),
                 )
             };
@@ -168,7 +168,7 @@ impl<'a> Source<'a> {
                 let schema = catalog.schema_named(databases[0].oid, name).ok_or_else(|| {
                     let message =
                         format!("schema \"{name}\" does not exist in the backup at that time");
-                    SqlError::new("3F000", message)
+                    SqlError::new(sqlstate::INVALID_SCHEMA_NAME, message)
                 })?;
                 named.push(Object::Schema(schema.oid));
             }
@@ -264,7 +264,7 @@ pub fn restore(
     // The restore may be meant to bring back rows that have expired.
     for table in tables.iter_mut().filter(|table| source.is_backup && table.expires_rows()) {
         table.pause_expiry();
-        change.notices_push("01000", format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
+        change.notices_push(sqlstate::WARNING, format!("the restored table \"{}\" keeps its expired rows until you reset its option ttl_pause", table.name), None);
     }
     let mut restored = match source.selection {
         Selection::Cluster => restore_cluster(change, source, reservation, tables),
@@ -312,7 +312,7 @@ fn warn_of_unsent_rows(change: &mut CatalogChange, table: Oid) {
             "change feeds do not send the rows of the restored table \"{}\": their consumers must copy it again",
             table.name
         );
-        change.notices_push("01000", message, None);
+        change.notices_push(sqlstate::WARNING, message, None);
     }
 }
 
@@ -323,8 +323,11 @@ fn restore_cluster(
     tables: Vec<TableDescriptor>,
 ) -> Result<Restored> {
     if let Some(object) = first_user_object(&change.catalog) {
-        let error = SqlError::new("55000", "RESTORE CLUSTER needs an empty cluster")
-            .with_detail(format!("This one has {object}."));
+        let error = SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "RESTORE CLUSTER needs an empty cluster",
+        )
+        .with_detail(format!("This one has {object}."));
         return Err(
             error.with_hint("RESTORE DATABASE and RESTORE TABLE add to a cluster that is in use.")
         );
@@ -352,15 +355,19 @@ fn restore_cluster(
 }
 
 fn own_database(change: &CatalogChange) -> Result<&Arc<DatabaseDescriptor>> {
-    change
-        .catalog
-        .database(change.database)
-        .ok_or_else(|| SqlError::new("3D000", "the database to restore into was dropped"))
+    change.catalog.database(change.database).ok_or_else(|| {
+        SqlError::new(sqlstate::INVALID_CATALOG_NAME, "the database to restore into was dropped")
+    })
 }
 
 /// The relation that RESTORE TABLE means by a name. Only with CASCADE may it be a view or a sequence.
 fn selected(found: Option<Relation<'_>>, name: &str, cascade: bool) -> Result<Oid> {
-    let no_table = || SqlError::new("42809", format!("\"{name}\" is not a table in the backup"));
+    let no_table = || {
+        SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("\"{name}\" is not a table in the backup"),
+        )
+    };
     match found {
         Some(Relation::Table(table)) if table.materialized.is_none() => Ok(table.oid),
         Some(Relation::Index(..) | Relation::Virtual(_)) => Err(no_table()),
@@ -368,7 +375,7 @@ fn selected(found: Option<Relation<'_>>, name: &str, cascade: bool) -> Result<Oi
         Some(_) => Err(no_table().with_hint("Add CASCADE to restore a view or a sequence.")),
         None => {
             let message = format!("table \"{name}\" does not exist in the backup at that time");
-            Err(SqlError::new("42P01", message))
+            Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message))
         }
     }
 }

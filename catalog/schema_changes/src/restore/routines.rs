@@ -7,7 +7,7 @@ use catalog::policy::PolicyDescriptor;
 use catalog::routine::{FunctionRef, RoutineDescriptor, RoutineKind};
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Dependency, FIRST_NORMAL_OID, Oid, Result, TableDescriptor, usage};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::Volatility;
 
 impl Copier<'_> {
@@ -121,7 +121,7 @@ impl Copier<'_> {
             if self.restores_dependents && self.has_other_type(old.oid(), new.oid(), name) {
                 let message =
                     format!("column \"{name}\" of \"{}\" has another type now", new.name());
-                return Err(SqlError::new("42804", message));
+                return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
             }
             let found = new.columns().into_iter().find(|(_, own)| *own == name);
             found.map(|(id, _)| id).ok_or_else(|| SqlError::no_column(name, new.name()))
@@ -187,5 +187,6 @@ fn check_substitute(existing: &RoutineDescriptor, old: &RoutineDescriptor) -> Re
         return Ok(());
     }
     let message = format!("function \"{}\" exists, and differs from that in the backup", old.name);
-    Err(SqlError::new("42723", message).with_hint("Use RESTORE DATABASE with AS."))
+    Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message)
+        .with_hint("Use RESTORE DATABASE with AS."))
 }

@@ -8,7 +8,7 @@ use catalog::types::{TypeDescriptor, TypeKind, unlinked};
 use catalog::{Oid, Result, TableDescriptor, index_method};
 use datum::ColumnType;
 use datum::defined::ARRAY_OID_OFFSET;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Copier<'_> {
     /// For a whole database, whose schemas and relations have their new OIDs.
@@ -91,7 +91,7 @@ impl Copier<'_> {
                     "function {schema}.{name} may take the place of that of extension \"{}\"",
                     old.name
                 );
-                return Err(SqlError::new("42725", message)
+                return Err(SqlError::new(sqlstate::AMBIGUOUS_FUNCTION, message)
                     .with_hint("Rename the function until the restore is over."));
             }
         }
@@ -124,9 +124,8 @@ impl Copier<'_> {
             Some(_) => {
                 let message =
                     format!("type \"{}\" exists, and differs from that in the backup", ty.name);
-                return Err(
-                    SqlError::new("42710", message).with_hint("Use RESTORE DATABASE with AS.")
-                );
+                return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message)
+                    .with_hint("Use RESTORE DATABASE with AS."));
             }
         }
         Ok(())

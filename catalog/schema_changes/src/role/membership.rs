@@ -7,7 +7,7 @@ use catalog::builtin::{BOOTSTRAP_ROLE, roles};
 use catalog::privileges::RoleGrants;
 use catalog::snapshot::role_graph;
 use catalog::{Oid, Result, Rights, RoleMembership};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use syntax::schema::MembershipOptions;
 
@@ -52,7 +52,7 @@ pub fn grant_role(change: &mut CatalogChange, grant: RoleGrant<'_>, rights: &Rig
     let mut grants = RoleGrants::of(role, &change.catalog);
     if options.admin == Some(true) && depends_on(grantor, members, &grants) {
         let message = "ADMIN option cannot be granted back to your own grantor";
-        return Err(SqlError::new("0LP01", message));
+        return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, message));
     }
     for &member in members {
         let old = grants.get(grantor, member);
@@ -150,12 +150,12 @@ fn check_new_member(change: &CatalogChange, role: Oid, member: Oid) -> Result<()
     if role == roles::DATABASE_OWNER || member == roles::DATABASE_OWNER {
         let what =
             "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
-        return Err(SqlError::new("0LP01", what));
+        return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, what));
     }
     if role_graph::member_roles(&change.catalog, role).contains(&member) {
         let [role, member] = [role, member].map(|oid| change.catalog.role_name(oid));
         let what = format!("role \"{role}\" is a member of role \"{member}\"");
-        return Err(SqlError::new("0LP01", what));
+        return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, what));
     }
     Ok(())
 }
@@ -187,7 +187,10 @@ fn choose_grantor(
     };
     grantor.ok_or_else(|| {
         let role = catalog.role_name(role);
-        SqlError::new("42501", format!("must have admin option on role \"{role}\""))
+        SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            format!("must have admin option on role \"{role}\""),
+        )
     })
 }
 
@@ -205,13 +208,13 @@ fn grantor_of_grant(
     let [grantor, role] = [grantor, grant.role].map(|oid| change.catalog.role_name(oid));
     if !rights.is_unrestricted() {
         let message = format!("permission denied to grant privileges as role \"{grantor}\"");
-        return Err(SqlError::new("42501", message)
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
             .with_detail(format!("The grantor must have the ADMIN option on role \"{role}\".")));
     }
     // The dumps of PostgreSQL 15 name such grantors, and must load.
     let message =
         format!("GRANTED BY is ignored: role \"{grantor}\" has no ADMIN option on role \"{role}\"");
-    change.notices_push("01000", message, None);
+    change.notices_push(sqlstate::WARNING, message, None);
     choose_grantor(change, grant.role, None, rights)
 }
 
@@ -249,8 +252,11 @@ fn store_grants(
     behavior: DropBehavior,
 ) -> Result<()> {
     if grants.remove_unsupported() && behavior == DropBehavior::Restrict {
-        return Err(SqlError::new("2BP01", "dependent privileges exist")
-            .with_hint("Use CASCADE to revoke them too."));
+        return Err(SqlError::new(
+            sqlstate::DEPENDENT_OBJECTS_STILL_EXIST,
+            "dependent privileges exist",
+        )
+        .with_hint("Use CASCADE to revoke them too."));
     }
     let former =
         change.catalog.roles().filter(|it| it.member_of.iter().any(|own| own.role == role));
@@ -283,7 +289,7 @@ fn warn_of_absent_grant(
         format!("It stays a member by a grant of role \"{other}\". Name that role with GRANTED BY.")
     });
     let message = describe_grant(change, member, "not", role, grantor);
-    change.notices_push("01000", message, detail);
+    change.notices_push(sqlstate::WARNING, message, detail);
 }
 
 fn describe_grant(

@@ -14,7 +14,7 @@ use catalog::acl::DefaultAcl;
 use catalog::builtin::{BOOTSTRAP_ROLE, roles};
 use catalog::extension::ExtensionDescriptor;
 use catalog::{Oid, Result, Rights, Securable};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::SecurableKind;
 
 /// # Errors
@@ -174,7 +174,7 @@ fn revoke_everything(change: &mut CatalogChange, role: Oid, rights: &Rights) -> 
         if acl.mentions(role) {
             let name = change.catalog.describe(object).1;
             change.notices_push(
-                "01006",
+                sqlstate::PRIVILEGE_NOT_REVOKED,
                 format!("no privileges could be revoked for \"{name}\""),
                 None,
             );
@@ -234,7 +234,7 @@ fn refuse_system_role(change: &CatalogChange, role: Oid, action: &str) -> Result
     let message = format!(
         "cannot {action} objects owned by role {name} because they are required by the database system"
     );
-    Err(SqlError::new("2BP01", message))
+    Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message))
 }
 
 fn name_of(change: &CatalogChange, object: Securable) -> String {
@@ -274,7 +274,7 @@ fn remove_from_policies(change: &mut CatalogChange, role: Oid, rights: &Rights) 
         if !may_clear(change, table.owner, rights) {
             let message =
                 format!("policy \"{}\" for table \"{}\" was not changed", policy.name, table.name);
-            change.notices_push("01006", message, None);
+            change.notices_push(sqlstate::PRIVILEGE_NOT_REVOKED, message, None);
         } else if policy.roles.iter().all(|own| *own == role) {
             policy::remove_policy(change, table.oid, policy.oid);
         } else {

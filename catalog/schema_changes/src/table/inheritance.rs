@@ -12,7 +12,7 @@ use catalog::temporary::is_temporary;
 use catalog::{
     CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result, TableDescriptor,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 
 /// Generations in one hierarchy. New columns and checks descend by recursion.
@@ -41,12 +41,15 @@ pub fn inherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()
 pub fn disinherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
     let mut edited = change.edit_table(table)?;
     if edited.parent().is_some() {
-        return Err(SqlError::new("42809", "cannot change inheritance of a partition"));
+        return Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            "cannot change inheritance of a partition",
+        ));
     }
     if !edited.inheritance.parents.contains(&parent) {
         let (above, name) = (describe::relation_name(change, parent), &edited.name);
         let message = format!("relation \"{above}\" is not a parent of relation \"{name}\"");
-        return Err(SqlError::new("42P01", message));
+        return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
     }
     edited.inheritance.parents.retain(|own| *own != parent);
     change.catalog.forget_stale_members(&mut edited);
@@ -97,7 +100,7 @@ pub(super) fn merge_inherited_columns(
     }
     if let Some(name) = conflicts.first() {
         let message = format!("column \"{name}\" inherits conflicting default values");
-        return Err(SqlError::new("42611", message)
+        return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message)
             .with_hint("To resolve the conflict, specify a default explicitly."));
     }
     new.columns = merged;
@@ -136,14 +139,14 @@ fn link_child(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()>
     expect_fit(&own, &above)?;
     if table == parent || change.catalog.descendants(table).contains(&parent) {
         let detail = format!("\"{}\" is already a child of \"{}\".", above.name, own.name);
-        let error = SqlError::new("42P07", "circular inheritance not allowed");
+        let error = SqlError::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed");
         return Err(error.with_detail(detail));
     }
     let levels = levels(change, parent, |links| &links.parents)
         + levels(change, table, |links| &links.children);
     if levels > LEVELS_MAX {
         let message = format!("inheritance can be nested at most {LEVELS_MAX} levels deep");
-        return Err(SqlError::new("54001", message));
+        return Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, message));
     }
     change.edit_links(table, |links| links.parents.push(parent))?;
     change.edit_links(parent, |links| links.children.push(table))
@@ -182,7 +185,7 @@ pub(super) fn refuse_only_parent(
     message: impl Into<String>,
 ) -> Result<()> {
     match change.is_only && change.table(table)?.has_children() {
-        true => Err(SqlError::new("42P16", message)),
+        true => Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message)),
         false => partition::refuse_only(change, table, message),
     }
 }
@@ -225,10 +228,10 @@ pub(super) fn add_column_to_children(
             Err(SqlError::new(sqlstate, message))
         };
         if found.ty != new.ty {
-            return differs("42804", "type");
+            return differs(sqlstate::DATATYPE_MISMATCH, "type");
         }
         if column_collation(&found.ty, found.collation) != collation_of(new) {
-            return differs("42P21", "collation");
+            return differs(sqlstate::COLLATION_MISMATCH, "collation");
         }
         change
             .notice(format!("merging definition of column \"{name}\" for child \"{}\"", own.name));
@@ -387,17 +390,20 @@ pub(crate) fn check_inherited_columns(
 fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
     let name = &parent.name;
     let (sqlstate, message) = if table.parent().is_some() {
-        ("42809", "cannot change inheritance of a partition".to_owned())
+        (sqlstate::WRONG_OBJECT_TYPE, "cannot change inheritance of a partition".to_owned())
     } else if table.is_partitioned() {
-        ("42809", "cannot change inheritance of partitioned table".to_owned())
+        (sqlstate::WRONG_OBJECT_TYPE, "cannot change inheritance of partitioned table".to_owned())
     } else if parent.is_partitioned() {
-        ("42809", format!("cannot inherit from partitioned table \"{name}\""))
+        (sqlstate::WRONG_OBJECT_TYPE, format!("cannot inherit from partitioned table \"{name}\""))
     } else if parent.parent().is_some() {
-        ("42809", format!("cannot inherit from partition \"{name}\""))
+        (sqlstate::WRONG_OBJECT_TYPE, format!("cannot inherit from partition \"{name}\""))
     } else if parent.materialized.is_some() {
-        ("42809", format!("inherited relation \"{name}\" is not a table or foreign table"))
+        (
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("inherited relation \"{name}\" is not a table or foreign table"),
+        )
     } else if is_temporary(parent.oid) && !is_temporary(table.oid) {
-        ("42809", format!("cannot inherit from temporary relation \"{name}\""))
+        (sqlstate::WRONG_OBJECT_TYPE, format!("cannot inherit from temporary relation \"{name}\""))
     } else if is_temporary(table.oid) && !is_temporary(parent.oid) {
         return Err(SqlError::unsupported("a temporary child of a permanent table"));
     } else if let Some(own) = table
@@ -407,13 +413,16 @@ fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
     {
         let (trigger, table) = (&own.name, &table.name);
         (
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!(
                 "trigger \"{trigger}\" prevents table \"{table}\" from becoming an inheritance child"
             ),
         )
     } else if table.inheritance.parents.contains(&parent.oid) {
-        ("42P07", format!("relation \"{name}\" would be inherited from more than once"))
+        (
+            sqlstate::DUPLICATE_TABLE,
+            format!("relation \"{name}\" would be inherited from more than once"),
+        )
     } else {
         return Ok(());
     };
@@ -431,11 +440,11 @@ fn expect_same_type(known: &NewColumn, other: &NewColumn, kind: &str) -> Result<
     };
     if known.ty != other.ty {
         let detail = format!("{} versus {}", known.ty.ty.name(), other.ty.ty.name());
-        return Err(conflict("42804", "type").with_detail(detail));
+        return Err(conflict(sqlstate::DATATYPE_MISMATCH, "type").with_detail(detail));
     }
     match collation_of(known) == collation_of(other) {
         true => Ok(()),
-        false => Err(conflict("42P21", "collation")),
+        false => Err(conflict(sqlstate::COLLATION_MISMATCH, "collation")),
     }
 }
 
@@ -447,11 +456,11 @@ fn merge_inherited(known: &mut NewColumn, other: &NewColumn) -> Result<bool> {
         || known.is_virtual != other.is_virtual
     {
         let message = format!("inherited column \"{name}\" has a generation conflict");
-        return Err(SqlError::new("42804", message));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     if known.generated != other.generated {
         let message = format!("column \"{name}\" inherits conflicting generation expressions");
-        return Err(SqlError::new("42611", message));
+        return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message));
     }
     known.not_null |= other.not_null;
     known.not_null_name = known.not_null_name.take().or_else(|| other.not_null_name.clone());
@@ -470,7 +479,7 @@ fn merge_declared(
         let what = if has_default { "default" } else { "a generation expression" };
         let message =
             format!("column \"{}\" inherits from generated column but specifies {what}", own.name);
-        return Err(SqlError::new("42611", message));
+        return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message));
     }
     own.not_null |= inherited.not_null;
     own.not_null_name = own.not_null_name.take().or_else(|| inherited.not_null_name.clone());
@@ -501,7 +510,7 @@ fn conflicting_check(name: &str, kind: &str, table: &TableDescriptor) -> SqlErro
         "constraint \"{name}\" conflicts with {kind} constraint on relation \"{}\"",
         table.name
     );
-    SqlError::new("42P17", message)
+    SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message)
 }
 
 fn inherited_error(member: Member<'_>, verb: &str) -> SqlError {
@@ -509,5 +518,5 @@ fn inherited_error(member: Member<'_>, verb: &str) -> SqlError {
         Member::Column(name) => format!("cannot {verb} inherited column \"{name}\""),
         Member::Check(name) => format!("cannot {verb} inherited constraint \"{name}\""),
     };
-    SqlError::new("42P16", message)
+    SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message)
 }

@@ -7,7 +7,7 @@ use crate::CatalogChange;
 use catalog::partition::KeyPart;
 use catalog::{ColumnId, ForeignKey, IndexDescriptor, Oid, Result, TableDescriptor, collation};
 use datum::{Collator, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 
 /// For an index whose collations are settled.
@@ -111,5 +111,8 @@ fn has_nondeterministic_field(change: &CatalogChange, ty: &SqlType) -> bool {
 }
 
 fn not_supported_for(what: &str) -> SqlError {
-    SqlError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
+    SqlError::new(
+        sqlstate::FEATURE_NOT_SUPPORTED,
+        format!("nondeterministic collations are not supported for {what}"),
+    )
 }

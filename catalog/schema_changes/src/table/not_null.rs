@@ -7,7 +7,7 @@
 use super::{column, constraint, partition};
 use crate::CatalogChange;
 use catalog::{Oid, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The table constraint `[CONSTRAINT name] NOT NULL column`.
 ///
@@ -29,7 +29,7 @@ pub fn add_not_null(
             "cannot create not-null constraint \"{name}\" on column \"{column}\" of table \"{}\"",
             own.name
         );
-        return Err(SqlError::new("55000", message));
+        return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
     }
     expect_free(&own, column, name)?;
     name_not_null(change, table, column, given, name)
@@ -53,7 +53,7 @@ pub(super) fn drop_named_not_null(
     if inherits_not_null(change, &own, &column.name) {
         let message =
             format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", own.name);
-        return Err(SqlError::new("42P16", message));
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     column::drop_not_null(change, table, &column.name).map(|()| true)
 }
@@ -70,7 +70,7 @@ pub(super) fn rename_not_null(
     let Some(column) = found else { return Ok(false) };
     if inherits_not_null(change, &own, &column.name) {
         let message = format!("cannot rename inherited constraint \"{from}\"");
-        return Err(SqlError::new("42P16", message));
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     expect_free(&own, &column.name, to)?;
     name_not_null(change, table, &column.name, Some(from), to).map(|()| true)

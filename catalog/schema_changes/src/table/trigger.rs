@@ -6,7 +6,7 @@ use crate::{CatalogChange, DropBehavior, describe, removal};
 use catalog::snapshot::references;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Relation, Result, Rights, Securable};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::{TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming};
 
 /// # Errors
@@ -30,7 +30,7 @@ pub fn create_trigger(
     let function = new.function.routine().and_then(|oid| change.catalog.routine(oid));
     if let Some(function) = function.filter(|own| !own.returns_trigger()) {
         let message = format!("function {} must return type trigger", function.name);
-        return Err(SqlError::new("42P17", message));
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     let taken = |why| Err(trigger_clash(change, relation, &new.name, why));
     let oid = match trigger_named(change, relation, &new.name).ok() {
@@ -74,7 +74,7 @@ pub fn rename_trigger(
             (describe::relation_name(change, relation), describe::relation_name(change, above));
         let message = format!("cannot rename trigger \"{from}\" on table \"{table}\"");
         let hint = format!("Rename the trigger on the partitioned table \"{above}\" instead.");
-        return Err(SqlError::new("0A000", message).with_hint(hint));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(hint));
     }
     if from != to && trigger_named(change, relation, to).is_ok() {
         return Err(trigger_clash(change, relation, to, "already exists"));
@@ -200,13 +200,19 @@ fn trigger_named<'c>(
 ) -> Result<&'c TriggerDescriptor> {
     change.catalog.triggers_on(relation).iter().find(|own| own.name == name).ok_or_else(|| {
         let table = describe::relation_name(change, relation);
-        SqlError::new("42704", format!("trigger \"{name}\" for table \"{table}\" does not exist"))
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("trigger \"{name}\" for table \"{table}\" does not exist"),
+        )
     })
 }
 
 fn trigger_clash(change: &CatalogChange, relation: Oid, name: &str, why: &str) -> SqlError {
     let relation = describe::relation_name(change, relation);
-    SqlError::new("42710", format!("trigger \"{name}\" for relation \"{relation}\" {why}"))
+    SqlError::new(
+        sqlstate::DUPLICATE_OBJECT,
+        format!("trigger \"{name}\" for relation \"{relation}\" {why}"),
+    )
 }
 
 fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
@@ -226,12 +232,13 @@ fn check_relation(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()
         b'r' | b'p' | b'v' => return Ok(()),
         _ => {
             return Err(SqlError::new(
-                "42809",
+                sqlstate::WRONG_OBJECT_TYPE,
                 format!("relation \"{name}\" cannot have triggers"),
             ));
         }
     };
-    Err(SqlError::new("42809", format!("\"{name}\" is a {kind}")).with_detail(detail))
+    Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is a {kind}"))
+        .with_detail(detail))
 }
 
 fn check_form(new: &TriggerDescriptor) -> Result<()> {
@@ -248,7 +255,7 @@ fn check_form(new: &TriggerDescriptor) -> Result<()> {
     } else {
         return Ok(());
     };
-    Err(SqlError::new("0A000", message))
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message))
 }
 
 fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> Result<()> {
@@ -257,26 +264,56 @@ fn check_transition_tables(relation: &Relation<'_>, new: &TriggerDescriptor) -> 
         return Ok(());
     } else if new.for_each_row && table.is_partitioned() {
         let detail = "ROW triggers with transition tables are not supported on partitioned tables.";
-        return Err(SqlError::new("0A000", format!("\"{}\" is a partitioned table", table.name))
-            .with_detail(detail));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("\"{}\" is a partitioned table", table.name),
+        )
+        .with_detail(detail));
     } else if new.for_each_row && table.parent().is_some() {
-        ("0A000", "ROW triggers with transition tables are not supported on partitions")
+        (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "ROW triggers with transition tables are not supported on partitions",
+        )
     } else if new.for_each_row && !table.inheritance.parents.is_empty() {
-        ("0A000", "ROW triggers with transition tables are not supported on inheritance children")
+        (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "ROW triggers with transition tables are not supported on inheritance children",
+        )
     } else if new.timing != TriggerTiming::After {
-        ("42P17", "transition table name can only be specified for an AFTER trigger")
+        (
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "transition table name can only be specified for an AFTER trigger",
+        )
     } else if new.events.contains(&TriggerEvent::Truncate) {
-        ("0A000", "TRUNCATE triggers with transition tables are not supported")
+        (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "TRUNCATE triggers with transition tables are not supported",
+        )
     } else if new.events.len() != 1 {
-        ("0A000", "transition tables cannot be specified for triggers with more than one event")
+        (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "transition tables cannot be specified for triggers with more than one event",
+        )
     } else if !new.update_columns.is_empty() {
-        ("0A000", "transition tables cannot be specified for triggers with column lists")
+        (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "transition tables cannot be specified for triggers with column lists",
+        )
     } else if new.new_table.is_some() && new.events == [TriggerEvent::Delete] {
-        ("42P17", "NEW TABLE can only be specified for an INSERT or UPDATE trigger")
+        (
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "NEW TABLE can only be specified for an INSERT or UPDATE trigger",
+        )
     } else if new.old_table.is_some() && new.events == [TriggerEvent::Insert] {
-        ("42P17", "OLD TABLE can only be specified for a DELETE or UPDATE trigger")
+        (
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "OLD TABLE can only be specified for a DELETE or UPDATE trigger",
+        )
     } else if new.old_table == new.new_table {
-        ("42P17", "OLD TABLE name and NEW TABLE name cannot be the same")
+        (
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "OLD TABLE name and NEW TABLE name cannot be the same",
+        )
     } else {
         return Ok(());
     };

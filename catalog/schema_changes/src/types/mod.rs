@@ -17,7 +17,7 @@ use catalog::{
 use datum::defined::EnumLabel;
 use datum::text::NAME_BYTES_MAX;
 use datum::{ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 
 const ATTRIBUTES_MAX: usize = 1600;
@@ -178,7 +178,8 @@ fn change_type(
 ) -> Result<()> {
     use TypeChange as C;
     let (oid, name) = (ty.oid, ty.name.clone());
-    let is_not = |kind: &str| SqlError::new("42809", format!("{name} is not {kind}"));
+    let is_not =
+        |kind: &str| SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{name} is not {kind}"));
     match (action, &mut ty.kind) {
         (C::Rename(to), _) => {
             expect_free_type_name(change, ty.schema, to)?;
@@ -220,7 +221,10 @@ fn change_labels(
 ) -> Result<()> {
     let position = |labels: &[Label], name: &str| {
         labels.iter().position(|label| label.name == name).ok_or_else(|| {
-            SqlError::new("22023", format!("\"{name}\" is not an existing enum label"))
+            SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("\"{name}\" is not an existing enum label"),
+            )
         })
     };
     match action {
@@ -233,7 +237,7 @@ fn change_labels(
             check_new_label(labels, name)?;
             if labels.len() >= LABELS_MAX {
                 let message = format!("enums can have at most {LABELS_MAX} labels");
-                return Err(SqlError::new("54000", message));
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             let at = match beside {
                 Some((other, is_after)) => position(labels, other)? + usize::from(*is_after),
@@ -267,7 +271,7 @@ fn change_attributes(
     let expect_free = |attributes: &[ViewColumn], name: &str| match position(attributes, name) {
         Ok(_) => {
             let message = format!("column \"{name}\" of relation \"{ty}\" already exists");
-            Err(SqlError::new("42701", message))
+            Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message))
         }
         Err(_) => Ok(()),
     };
@@ -276,7 +280,7 @@ fn change_attributes(
             expect_free(attributes, &new.name)?;
             if attributes.len() >= ATTRIBUTES_MAX {
                 let message = format!("tables can have at most {ATTRIBUTES_MAX} columns");
-                return Err(SqlError::new("54011", message));
+                return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
             }
             refuse_if_indexed_whole(change, oid)?;
             refuse_if_hashed_whole(change, oid)?;
@@ -343,13 +347,13 @@ fn change_domain(
     let position = |checks: &[DomainCheck], name: &str| {
         checks.iter().position(|check| check.name == name).ok_or_else(|| {
             let message = format!("constraint \"{name}\" of domain \"{ty}\" does not exist");
-            SqlError::new("42704", message)
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
         })
     };
     let expect_free = |checks: &[DomainCheck], name: &str| match position(checks, name) {
         Ok(_) => {
             let message = format!("constraint \"{name}\" for domain \"{ty}\" already exists");
-            Err(SqlError::new("42710", message))
+            Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message))
         }
         Err(_) => Ok(()),
     };
@@ -499,12 +503,15 @@ fn used_by(
         Some(_) => format!("cannot alter table \"{name}\" because {column} uses its row type"),
         None => format!("cannot alter type \"{name}\" because {column} uses it"),
     };
-    SqlError::new("0A000", message)
+    SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
 }
 
 pub(crate) fn expect_free_type_name(change: &CatalogChange, schema: Oid, name: &str) -> Result<()> {
     match change.catalog.type_in(schema, name) {
-        Some(_) => Err(SqlError::new("42710", format!("type \"{name}\" already exists"))),
+        Some(_) => Err(SqlError::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("type \"{name}\" already exists"),
+        )),
         None => Ok(()),
     }
 }
@@ -521,11 +528,14 @@ pub(crate) fn remove_type(change: &mut CatalogChange, oid: Oid) {
 
 fn check_new_label(labels: &[Label], name: &str) -> Result<()> {
     if name.len() > NAME_BYTES_MAX {
-        let error = SqlError::new("42602", format!("invalid enum label \"{name}\""));
+        let error = SqlError::new(sqlstate::INVALID_NAME, format!("invalid enum label \"{name}\""));
         return Err(error.with_detail(format!("Labels must be {NAME_BYTES_MAX} bytes or less.")));
     }
     match labels.iter().any(|label| label.name == name) {
-        true => Err(SqlError::new("42710", format!("enum label \"{name}\" already exists"))),
+        true => Err(SqlError::new(
+            sqlstate::DUPLICATE_OBJECT,
+            format!("enum label \"{name}\" already exists"),
+        )),
         false => Ok(()),
     }
 }

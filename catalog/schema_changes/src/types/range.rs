@@ -7,7 +7,7 @@ use catalog::types::{RangeDescriptor, TypeDescriptor, TypeKind, unlinked};
 use catalog::{FIRST_NORMAL_OID, Oid, Result, index_checks};
 use datum::text::NAME_BYTES_MAX;
 use datum::{Category, ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 #[derive(Clone, Debug)]
 pub struct NewRange {
@@ -53,7 +53,10 @@ fn check_element(
         return unsupported("a type that is not built in");
     }
     if element.ty.category() == Category::Pseudo {
-        return Err(SqlError::new("42804", format!("range subtype cannot be {element}")));
+        return Err(SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("range subtype cannot be {element}"),
+        ));
     }
     index_checks::check_indexable(element)?;
     let scalar = element.ty.element_type().unwrap_or_else(|| element.ty.clone());

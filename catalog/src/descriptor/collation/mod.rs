@@ -8,7 +8,7 @@ pub(crate) mod predefined;
 use crate::{ColumnDescriptor, Oid, Result, TableDescriptor};
 use datum::{Collator, ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Stands for the locale of the database.
 pub const DEFAULT_COLLATION: Oid = 100;
@@ -63,7 +63,7 @@ impl Locale {
     pub fn nondeterministic(self) -> Result<Self> {
         let Some(name) = &self.icu else {
             let message = "nondeterministic collations not supported with this provider";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };
         let collator =
             Collator::nondeterministic(name).map_err(|e| SqlError::new(&e.sqlstate, &e.message))?;
@@ -107,8 +107,11 @@ fn libc_collator(name: &str) -> Result<Option<Collator>> {
         _ if let Some(Ok(collator)) = known().filter(|_| is_utf8).map(|_| Collator::new(base)) => {
             Ok(Some(collator))
         }
-        _ => Err(SqlError::new("22023", format!("could not create locale \"{name}\""))
-            .with_detail("Names have the form de_DE or de_DE.UTF-8.")),
+        _ => Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("could not create locale \"{name}\""),
+        )
+        .with_detail("Names have the form de_DE or de_DE.UTF-8.")),
     }
 }
 

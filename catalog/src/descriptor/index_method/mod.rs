@@ -17,7 +17,7 @@ pub use vector::{Metric, check_vector_options};
 use crate::{IndexDescriptor, Oid, Result, TableDescriptor};
 use datum::SqlType;
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::LazyLock;
 
 /// How an index stores its entries.
@@ -220,7 +220,7 @@ pub(crate) fn find_class(
         let defaults = classes.filter(|class| class.is_default && class.accepts(ty));
         return defaults.min_by_key(|class| class.input != ty.oid()).ok_or_else(|| {
             let message = format!("data type {ty} has no default operator class for access method \"{method}\"");
-            SqlError::new("42704", message).with_hint(
+            SqlError::new(sqlstate::UNDEFINED_OBJECT, message).with_hint(
                 "You must specify an operator class for the index or define a default operator class for the data type.",
             )
         });
@@ -229,12 +229,12 @@ pub(crate) fn find_class(
         Some(class) if class.accepts(ty) => Ok(class),
         Some(_) => {
             let message = format!("operator class \"{name}\" does not accept data type {ty}");
-            Err(SqlError::new("42804", message))
+            Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
         }
         None => {
             let message =
                 format!("operator class \"{name}\" does not exist for access method \"{method}\"");
-            Err(SqlError::new("42704", message))
+            Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message))
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::{IndexDescriptor, Result};
 use datum::{ColumnType, SqlType, VectorType};
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::RangeInclusive;
 
 /// The method, the name, the valid values and the default.
@@ -64,7 +64,7 @@ impl IndexDescriptor {
 
 /// The methods of pgvector take only their own options, and no other method takes those.
 pub fn check_vector_options(index: &IndexDescriptor) -> Result<()> {
-    let invalid = |message: String| SqlError::new("22023", message);
+    let invalid = |message: String| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message);
     for (name, value) in &index.options {
         let valid = match OPTIONS.into_iter().find(|own| own.1 == name) {
             Some((method, _, valid, _)) if method == index.method => valid,
@@ -95,11 +95,14 @@ pub(crate) fn check_dimensions(key: &ColumnType, method: &str) -> Result<()> {
         _ => i32::MAX,
     };
     if key.typmod < 0 {
-        return Err(SqlError::new("22023", "column does not have dimensions"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "column does not have dimensions",
+        ));
     }
     if key.typmod > most {
         return Err(SqlError::new(
-            "54000",
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!("column cannot have more than {most} dimensions for {method} index"),
         ));
     }

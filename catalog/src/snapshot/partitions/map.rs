@@ -9,7 +9,7 @@ use crate::{Catalog, Oid, Result};
 use datum::{Datum, SqlType, TextOrder};
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -59,7 +59,10 @@ impl PartitionMap {
     pub(super) fn new(catalog: &Catalog, oid: Oid) -> Result<Self> {
         let table = catalog.table(oid).ok_or_else(|| SqlError::no_relation(&oid.to_string()))?;
         let key = table.partition_key.as_ref().ok_or_else(|| {
-            SqlError::new("42809", format!("table \"{}\" is not partitioned", table.name))
+            SqlError::new(
+                sqlstate::WRONG_OBJECT_TYPE,
+                format!("table \"{}\" is not partitioned", table.name),
+            )
         })?;
         let order = KeyOrder {
             types: key.parts.iter().map(|part| part.ty(table).ty.clone()).collect(),

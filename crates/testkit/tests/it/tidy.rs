@@ -165,6 +165,28 @@ fn nothing_unfinished_is_left_behind() {
     }
 }
 
+#[test]
+fn new_files_of_the_sql_layer_name_their_sqlstates() {
+    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
+    let (exempt, conditions) =
+        (read("scripts/lint-exempt.txt"), read("sql/plpgsql/src/conditions.txt"));
+    let codes: BTreeSet<&str> = conditions.lines().map(|line| &line[..5]).collect();
+    let mut files = Vec::new();
+    for layer in ["sql", "catalog", "wire/src"] {
+        rust_files(&root().join(layer), &mut files);
+    }
+    for file in files {
+        let path = file.strip_prefix(root()).unwrap().to_str().unwrap();
+        if exempt.contains(path) || path.contains("/tests") || path.ends_with("/sqlstate.rs") {
+            continue;
+        }
+        let text = read(path);
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        let bare = code.split('"').find(|literal| codes.contains(literal));
+        assert_eq!(bare, None, "{path} should use sql_error::sqlstate");
+    }
+}
+
 /// Operators filter the log by targets such as `sql::feeds`. The default target would change whenever a module moves.
 #[test]
 fn log_events_of_the_sql_layer_name_their_target() {

@@ -23,7 +23,7 @@ use crate::findings::Requirement;
 use catalog::{Catalog, ColumnId, Oid, Privileges, Rights, Securable};
 use datum::PgVersion;
 use plan::{Plan, UtilityPlan};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 use syntax::Result;
 use syntax::locks::TableLockMode;
@@ -48,7 +48,7 @@ pub(crate) fn authorize(
 }
 
 fn denied(message: impl Into<String>) -> SqlError {
-    SqlError::new("42501", message)
+    SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
 }
 
 impl Authorizer<'_> {

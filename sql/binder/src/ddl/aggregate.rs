@@ -13,7 +13,7 @@ use catalog::routine::{
 use datum::SqlType;
 use expr::{ArgPattern, Resolver};
 use plan::RoutineChange;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::ast::{
     AttributeValue, CreateAggregateStmt, ObjectName, ParameterClause, TypeName, TypeRef,
 };
@@ -112,7 +112,10 @@ fn state_step(
         return Ok(step);
     }
     let state = routine_type_name(binder, &args[0]);
-    Err(SqlError::new("42804", format!("return type of {role} function {name} is not {state}")))
+    Err(SqlError::new(
+        sqlstate::DATATYPE_MISMATCH,
+        format!("return type of {role} function {name} is not {state}"),
+    ))
 }
 
 fn final_step(
@@ -138,10 +141,14 @@ fn find_step(binder: &Binder<'_>, name: &ObjectName, args: &[RoutineType]) -> Re
         .min_by_key(|own| own.parameters.iter().zip(&patterns).filter(|(a, b)| a != b).count());
     let signature = signature_text(binder, name, args);
     match best {
-        None => Err(SqlError::new("42883", format!("function {signature} does not exist"))),
-        Some(step) if step.returns_set => {
-            Err(SqlError::new("42804", format!("function {signature} returns a set")))
-        }
+        None => Err(SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function {signature} does not exist"),
+        )),
+        Some(step) if step.returns_set => Err(SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("function {signature} returns a set"),
+        )),
         Some(step) => Ok(step),
     }
 }

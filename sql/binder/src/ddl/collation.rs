@@ -7,7 +7,7 @@ use crate::state::Binder;
 use catalog::collation::{DEFAULT_COLLATION, Locale};
 use plan::{DdlPlan, Planned};
 use schema_changes::{CollationChange, DropBehavior};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{CollationAction, CollationStmt, Ident, ObjectName};
 
@@ -51,10 +51,14 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
     for (option, value) in options {
         let Some(at) = OPTIONS.iter().position(|own| *own == option.name) else {
             let message = format!("collation attribute \"{}\" not recognized", option.name);
-            return Err(binder.error("42601", message, option.pos));
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, message, option.pos));
         };
         if values[at].replace(value).is_some() {
-            return Err(binder.error("42601", "conflicting or redundant options", option.pos));
+            return Err(binder.error(
+                sqlstate::SYNTAX_ERROR,
+                "conflicting or redundant options",
+                option.pos,
+            ));
         }
     }
     let [_, locale, lc_collate, lc_ctype, provider, deterministic, version] =
@@ -69,14 +73,19 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
             return conflict("FROM cannot be specified together with any other options.");
         }
         return match find_collation(binder, from)? {
-            own if own.oid == DEFAULT_COLLATION => {
-                Err(SqlError::new("42P17", "collation \"default\" cannot be copied"))
-            }
+            own if own.oid == DEFAULT_COLLATION => Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "collation \"default\" cannot be copied",
+            )),
             own => Ok(own.locale.clone()),
         };
     }
-    let required =
-        |name: &str| SqlError::new("42P17", format!("parameter \"{name}\" must be specified"));
+    let required = |name: &str| {
+        SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("parameter \"{name}\" must be specified"),
+        )
+    };
     let mut locale = match is_icu(provider, "collation")? {
         true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
         false => Locale::libc(
@@ -109,8 +118,10 @@ fn drop_collations(
     for name in names {
         match find_collation(binder, name) {
             Ok(own) => collations.push(own.oid),
-            Err(error) if if_exists && error.sqlstate == "3F000" => missing.push(error.message),
-            Err(error) if if_exists && error.sqlstate == "42704" => {
+            Err(error) if if_exists && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME => {
+                missing.push(error.message)
+            }
+            Err(error) if if_exists && error.sqlstate == sqlstate::UNDEFINED_OBJECT => {
                 missing.push(format!("collation \"{name}\" does not exist"))
             }
             Err(error) => return Err(error),
@@ -124,9 +135,10 @@ fn drop_collations(
 pub(super) fn is_icu(provider: Option<&str>, kind: &str) -> Result<bool> {
     match provider {
         Some(name) if name.eq_ignore_ascii_case("icu") => Ok(true),
-        Some(name) if !name.eq_ignore_ascii_case("libc") => {
-            Err(SqlError::new("42P17", format!("unrecognized {kind} provider: {name}")))
-        }
+        Some(name) if !name.eq_ignore_ascii_case("libc") => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("unrecognized {kind} provider: {name}"),
+        )),
         _ => Ok(false),
     }
 }

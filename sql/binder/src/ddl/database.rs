@@ -8,7 +8,7 @@ use catalog::Oid;
 use catalog::collation::Locale;
 use plan::{DdlPlan, Planned};
 use schema_changes::template;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Ident, OptionValue, RoleSpec};
 
@@ -58,7 +58,7 @@ pub(super) fn create_database(
             }
             other => {
                 let message = format!("option \"{other}\" not recognized");
-                return Err(binder.error("42601", message, option.pos));
+                return Err(binder.error(sqlstate::SYNTAX_ERROR, message, option.pos));
             }
         }
     }
@@ -109,13 +109,13 @@ fn database_locale(
     match (is_icu(provider, "locale")?, given("icu_locale")) {
         (true, name) => {
             let name = name.or(inherited.icu.as_deref());
-            let icu = Locale::icu(
-                name.ok_or_else(|| SqlError::new("22023", "ICU locale must be specified"))?,
-            )?;
+            let icu = Locale::icu(name.ok_or_else(|| {
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "ICU locale must be specified")
+            })?)?;
             Ok(Some(Locale { lc_collate: libc.lc_collate, lc_ctype: libc.lc_ctype, ..icu }))
         }
         (false, Some(_)) => Err(SqlError::new(
-            "42P17",
+            sqlstate::INVALID_OBJECT_DEFINITION,
             "ICU locale cannot be specified unless locale provider is ICU",
         )),
         (false, None) => {
@@ -147,13 +147,13 @@ fn template_with_contents(
         (Some(template), _) if template::has_contents(catalog, template.oid) => template,
         (None, Some(name)) => {
             let message = format!("template database \"{name}\" does not exist");
-            return Err(SqlError::new("3D000", message));
+            return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));
         }
         _ => return Ok(None),
     };
     if template.locale.as_ref() != locale {
         let message = "new locale is incompatible with the locale of the template database";
-        return Err(SqlError::new("22023", message).with_hint(
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message).with_hint(
             "Use the same locale as in the template database, or use template0 as template.",
         ));
     }

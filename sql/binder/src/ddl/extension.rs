@@ -5,7 +5,7 @@ use crate::state::Binder;
 use catalog::Oid;
 use catalog::extension::Extension;
 use plan::{DdlPlan, Plan, Planned, Tag, UtilityPlan};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{ExtensionStmt, Ident};
 
@@ -73,19 +73,19 @@ fn create_extension(
         return if if_not_exists {
             Ok(skip(format!("{message}, skipping"), CREATE))
         } else {
-            Err(SqlError::new("42710", message))
+            Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message))
         };
     }
     if let Some(version) = version.filter(|version| *version != extension.version) {
         let message = format!(
             "extension \"{name}\" has no installation script nor update path for version \"{version}\""
         );
-        return Err(SqlError::new("22023", message));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     let is_missing = |name: &&str| !cascade && catalog.extension_named(database, name).is_none();
     if let Some(required) = extension.requires.filter(is_missing) {
         return Err(SqlError::new(
-            "42704",
+            sqlstate::UNDEFINED_OBJECT,
             format!("required extension \"{required}\" is not installed"),
         )
         .with_hint("Use CREATE EXTENSION ... CASCADE to install required extensions too."));
@@ -103,5 +103,10 @@ fn create_extension(
 pub(super) fn extension_oid(binder: &Binder<'_>, name: &Ident) -> Result<Oid> {
     let created = binder.context.catalog.extension_named(binder.context.database, &name.name);
     let oid = created.map(|own| own.oid).or_else(|| Extension::named(&name.name)?.preinstalled);
-    oid.ok_or_else(|| SqlError::new("42704", format!("extension \"{}\" does not exist", name.name)))
+    oid.ok_or_else(|| {
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("extension \"{}\" does not exist", name.name),
+        )
+    })
 }

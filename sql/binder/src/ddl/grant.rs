@@ -9,7 +9,7 @@ use catalog::acl::PUBLIC;
 use catalog::{Privileges, Relation, Securable};
 use plan::{DdlPlan, Planned};
 use schema_changes::Grant;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{GrantOn, GrantStmt, Ident, ObjectName, PrivilegeItem, RoleSpec};
 use syntax::schema::SecurableKind;
@@ -21,7 +21,7 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
     if let Some(grantor) = &stmt.grantor
         && resolve_role(binder, grantor)? != binder.context.rights.role()
     {
-        return Err(SqlError::new("0A000", "grantor must be current user"));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
     }
     let grantee = |role: &RoleSpec| {
         if *role == RoleSpec::Public { Ok(PUBLIC) } else { resolve_role(binder, role) }
@@ -103,11 +103,14 @@ fn default_privileges(
     schemas: &[Ident],
 ) -> Result<Planned> {
     if items.iter().any(|item| !item.columns.is_empty()) {
-        return Err(SqlError::new("0LP01", "default privileges cannot be set for columns"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_GRANT_OPERATION,
+            "default privileges cannot be set for columns",
+        ));
     }
     if kind == SecurableKind::Schema && !schemas.is_empty() {
         return Err(SqlError::new(
-            "0LP01",
+            sqlstate::INVALID_GRANT_OPERATION,
             "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
         ));
     }
@@ -159,7 +162,10 @@ fn sequence_targets(relations: &[Relation<'_>], items: &[PrivilegeItem]) -> Resu
     let wanted = of_whole_objects(items, SecurableKind::Sequence)?;
     let target = |relation: &Relation<'_>| match relation {
         Relation::Sequence(sequence) => Ok((Securable::Relation(sequence.oid), wanted)),
-        other => Err(SqlError::new("42809", format!("\"{}\" is not a sequence", other.name()))),
+        other => Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("\"{}\" is not a sequence", other.name()),
+        )),
     };
     relations.iter().map(target).collect()
 }
@@ -178,7 +184,10 @@ fn table_targets(
         let items = of_relation.iter().copied();
         match relation {
             Relation::Index(..) => {
-                return Err(SqlError::new("42809", format!("\"{}\" is an index", relation.name())));
+                return Err(SqlError::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{}\" is an index", relation.name()),
+                ));
             }
             _ if of_relation.is_empty() => {}
             Relation::Sequence(_) => {
@@ -217,7 +226,10 @@ fn table_targets(
 
 fn of_whole_objects(items: &[PrivilegeItem], kind: SecurableKind) -> Result<Option<Privileges>> {
     if items.iter().any(|item| !item.columns.is_empty()) {
-        return Err(SqlError::new("0LP01", "column privileges are only valid for relations"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_GRANT_OPERATION,
+            "column privileges are only valid for relations",
+        ));
     }
     privileges(items, Privileges::grantable_on(kind), kind.word())
 }
@@ -239,7 +251,7 @@ fn privileges<'i>(
             Some(privilege) if valid.contains(privilege) => wanted |= privilege,
             Some(_) => {
                 let message = format!("invalid privilege type {} for {kind}", name.to_uppercase());
-                return Err(SqlError::new("0LP01", message));
+                return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, message));
             }
         }
     }

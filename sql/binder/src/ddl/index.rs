@@ -17,7 +17,7 @@ use datum::SqlType;
 use expr::Volatility;
 use plan::{Collation, DdlPlan, Planned};
 use schema_changes::{NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{
     ConstraintClause, CreateIndexStmt, ExclusionClause, ExprKind, Ident, IndexElement, ObjectName,
@@ -32,7 +32,7 @@ pub(super) fn create_index(binder: &mut Binder<'_>, stmt: &CreateIndexStmt) -> R
     if stmt.concurrently && table.is_partitioned() {
         let message =
             format!("cannot create index on partitioned table \"{}\" concurrently", table.name);
-        return Err(SqlError::new("0A000", message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let row = row_of(&table);
     if let Some(filter) = &stmt.filter
@@ -41,7 +41,7 @@ pub(super) fn create_index(binder: &mut Binder<'_>, stmt: &CreateIndexStmt) -> R
         let (_, read) = over_row(binder, filter, &table.name, &row, Clause::IndexPredicate)?;
         if table.columns.iter().any(|own| own.is_virtual() && read.contains(&own.name)) {
             let message = "indexes on virtual generated columns are not supported";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
     }
     let index = NewIndex {
@@ -112,7 +112,7 @@ pub(super) fn temporal_key(
             "column \"{}\" in WITHOUT OVERLAPS is not a range or multirange type",
             own.name
         );
-        return Err(SqlError::new("42804", message));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     if key.columns.len() < 2 {
         return Err(SqlError::syntax(
@@ -151,7 +151,10 @@ fn new_index<'e>(
         keys.map(|key| index_key(binder, key, (table, row), method, Clause::IndexPredicate));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     if let Some(name) = include.iter().find(|name| row.iter().all(|own| own.name != name.name)) {
-        return Err(SqlError::new("42703", format!("column \"{}\" does not exist", name.name)));
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{}\" does not exist", name.name),
+        ));
     }
     let predicate = filter.map(|text| over_row(binder, text, table, row, Clause::IndexPredicate));
     Ok(NewIndex {
@@ -184,8 +187,12 @@ pub(super) fn index_key(
     let (ty, collation) = match &ast.kind {
         ExprKind::Column(parts) if parts.len() == 1 => {
             key.name.clone_from(&parts[0].name);
-            let missing =
-                || SqlError::new("42703", format!("column \"{}\"{place} does not exist", key.name));
+            let missing = || {
+                SqlError::new(
+                    sqlstate::UNDEFINED_COLUMN,
+                    format!("column \"{}\"{place} does not exist", key.name),
+                )
+            };
             let column = row.iter().find(|own| own.name == key.name).ok_or_else(missing)?;
             (column.ty.ty.clone(), column.collation.clone())
         }
@@ -194,7 +201,7 @@ pub(super) fn index_key(
                 binder.noting(|b| collated(b, |b| row_expr(b, ast, table, row, clause)))?;
             if bound.volatility() != Volatility::Immutable {
                 return Err(SqlError::new(
-                    "42P17",
+                    sqlstate::INVALID_OBJECT_DEFINITION,
                     format!("functions in {what} expression must be marked IMMUTABLE"),
                 ));
             }
@@ -218,7 +225,7 @@ pub(super) fn index_key(
         .then(|| collation.oid().unwrap_or(DEFAULT_COLLATION));
     let Some(oid) = declared_collation(binder, declared, &ty.clone().into())?.or(own) else {
         let message = "could not determine which collation to use for index expression";
-        return Err(SqlError::new("42P22", message)
+        return Err(SqlError::new(sqlstate::INDETERMINATE_COLLATION, message)
             .with_hint("Use the COLLATE clause to set the collation explicitly."));
     };
     key.collation = Some((oid, Some(oid) != own));
@@ -238,12 +245,12 @@ fn check_operator_class(class: &ObjectName, method: &str, ty: &SqlType) -> Resul
         Some(true) => Ok(()),
         Some(false) => {
             let message = format!("operator class \"{class}\" does not accept data type {ty}");
-            Err(SqlError::new("42804", message))
+            Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
         }
         None => {
             let message =
                 format!("operator class \"{class}\" does not exist for access method \"{method}\"");
-            Err(SqlError::new("42704", message))
+            Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message))
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::query::scalar::row_expr::{NamedType, row_of};
 use crate::state::Binder;
 use catalog::{Relation, TableDescriptor};
 use schema_changes::NewTable;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{CreateTableStmt, ObjectName};
@@ -18,7 +18,7 @@ pub(super) fn inherit(
 ) -> Result<Vec<String>> {
     if stmt.partition_by.is_some() && !stmt.inherits.is_empty() {
         let message = "cannot create partitioned table as inheritance child";
-        return Err(SqlError::new("42P17", message));
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     let mut generated = Vec::new();
     for name in &stmt.inherits {
@@ -43,7 +43,7 @@ pub(super) fn parent_table(
         other => {
             let message =
                 format!("inherited relation \"{}\" is not a table or foreign table", other.name());
-            Err(SqlError::new("42809", message))
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
         }
     }
 }

@@ -15,7 +15,7 @@ use catalog::{Oid, RoutineBody, SystemSchema};
 use datum::{Category, SqlType};
 use expr::{ArgPattern, CoercionContext, FunctionKind, Resolver};
 use plan::RoutineChange;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::ast::{
     AttributeValue, CreateCastStmt, CreateOperatorStmt, ObjectName, RoutineClass, RoutineRef,
     TypeName, TypeRef,
@@ -92,7 +92,10 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         own.filter(|own| !matches!(own, SqlType::Record | SqlType::Void | SqlType::Unknown))
             .ok_or_else(|| {
                 let name = routine_type_name(binder, ty);
-                SqlError::new("42809", format!("{side} data type {name} is a pseudo-type"))
+                SqlError::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("{side} data type {name} is a pseudo-type"),
+                )
             })
     };
     let (from, to) = (concrete(&source, "source")?, concrete(&target, "target")?);
@@ -102,7 +105,10 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
         .map(|own| cast_function(binder, own, &source, &target))
         .transpose()?;
     if from.oid() == to.oid() {
-        return Err(SqlError::new("42P17", "source data type and target data type are the same"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "source data type and target data type are the same",
+        ));
     }
     let (catalog, database) = (binder.context.catalog, binder.context.database);
     if from.is_array() && to.is_array() {
@@ -113,7 +119,7 @@ pub(super) fn create_cast(binder: &mut Binder<'_>, stmt: &CreateCastStmt) -> Res
     {
         let (from, to) = (routine_type_name(binder, &source), routine_type_name(binder, &target));
         return Err(SqlError::new(
-            "42710",
+            sqlstate::DUPLICATE_OBJECT,
             format!("cast from type {from} to type {to} already exists"),
         ));
     }
@@ -168,7 +174,7 @@ pub(super) fn find_operator_or_cast<'a>(
         let found = catalog.cast_between(database, source.oid(), target.oid());
         return found.map(|own| &**own).ok_or_else(|| {
             SqlError::new(
-                "42704",
+                sqlstate::UNDEFINED_OBJECT,
                 format!("cast from type {} to type {} does not exist", words[0], words[1]),
             )
         });
@@ -188,7 +194,10 @@ pub(super) fn find_operator_or_cast<'a>(
         return Err(SqlError::unsupported("changing a built-in operator"));
     }
     words.insert(types.len().saturating_sub(1), wanted.name.to_string());
-    Err(SqlError::new("42883", format!("operator does not exist: {}", words.join(" "))))
+    Err(SqlError::new(
+        sqlstate::UNDEFINED_FUNCTION,
+        format!("operator does not exist: {}", words.join(" ")),
+    ))
 }
 
 /// Calls are resolved by base types, so an operator or a cast for a domain would apply to all values of its base.
@@ -249,7 +258,10 @@ fn implementing_function(
         }
         Some(_) => Err(unfit()),
         None if may_be_built_in && is_operator_function(name.name()) => Err(unfit()),
-        None => Err(SqlError::new("42883", format!("function {signature} does not exist"))),
+        None => Err(SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function {signature} does not exist"),
+        )),
     }
 }
 
@@ -268,7 +280,7 @@ fn cast_function(
         None => existing_routine(binder, wanted)?.inputs().map(|own| own.ty.clone()).collect(),
     };
     let (function, returns) = implementing_function(binder, &wanted.name, &types)?;
-    let unfit = |message: &str| Err(SqlError::new("42P17", message));
+    let unfit = |message: &str| Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     let is_text =
         |ty: &RoutineType| [SqlType::Text.oid(), SqlType::Varchar.oid()].contains(&ty.oid());
     let is_same =
@@ -349,7 +361,7 @@ impl Attributes<'_> {
         let fits = (1..=datum::text::NAME_BYTES_MAX).contains(&symbol.len());
         if !fits || !symbol.chars().all(|c| SYMBOL_CHARACTERS.contains(c)) {
             return Err(SqlError::new(
-                "42602",
+                sqlstate::INVALID_NAME,
                 format!("\"{symbol}\" is not a valid operator name"),
             ));
         }
@@ -366,7 +378,7 @@ impl Attributes<'_> {
             || name.ends_with("joinsel") != (attribute == "join")
         {
             return Err(SqlError::new(
-                "42883",
+                sqlstate::UNDEFINED_FUNCTION,
                 format!("estimator function {} does not exist", given.name),
             ));
         }

@@ -12,7 +12,7 @@ use catalog::partition::{KeyPart, KeySource};
 use expr::{CoercionContext, Expr};
 use plan::{DdlPlan, NewConstraint, Planned};
 use schema_changes::{NewPartitionKey, NewTable};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{ColumnConstraint, Expr as Ast, ExprKind, Ident, IndexElement, ObjectName};
 use syntax::options::ObjectKind;
@@ -28,7 +28,10 @@ pub(super) fn new_partition_key(
     for element in elements {
         let part = index_key(binder, element, (table, row), "btree", Clause::PartitionKey)?;
         if part.expression.as_ref().is_some_and(|(.., columns)| columns.is_empty()) {
-            return Err(SqlError::new("42P17", "cannot use constant expression as partition key"));
+            return Err(SqlError::new(
+                sqlstate::INVALID_OBJECT_DEFINITION,
+                "cannot use constant expression as partition key",
+            ));
         }
         if part.operator_class.is_some() {
             return Err(SqlError::unsupported("an operator class in a partition key"));
@@ -48,7 +51,10 @@ pub(super) fn column_options(
 ) -> Result<Vec<NewConstraint>> {
     let column = table.columns.iter_mut().find(|own| own.name == name.name);
     let column = column.ok_or_else(|| {
-        SqlError::new("42703", format!("column \"{}\" does not exist", name.name))
+        SqlError::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("column \"{}\" does not exist", name.name),
+        )
     })?;
     let mut constraints = Vec::new();
     for option in options {
@@ -68,13 +74,13 @@ pub(super) fn column_options(
             }
             ColumnConstraint::Identity { .. } => {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     "identity columns are not supported on partitions",
                 ));
             }
             ColumnConstraint::Generated { .. } => {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     "generated columns are not supported on partitions",
                 ));
             }
@@ -91,7 +97,7 @@ pub(super) fn new_bound(
 ) -> Result<PartitionBound<Expr>> {
     let Some(key) = &parent.partition_key else {
         return Err(SqlError::new(
-            "42P17",
+            sqlstate::INVALID_OBJECT_DEFINITION,
             format!("table \"{}\" is not partitioned", parent.name),
         ));
     };
@@ -130,7 +136,7 @@ fn bound_value(
 ) -> Result<Expr> {
     if let ExprKind::Column(_) = ast.kind {
         let message = "cannot use column reference in partition bound expression";
-        return Err(binder.error("0A000", message, ast.pos));
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, ast.pos));
     }
     let (value, ty) = (row_expr(binder, ast, "", &[], Clause::PartitionBound)?, part.ty(parent));
     if !binder.resolver.can_coerce(value.sql_type(), &ty.ty, CoercionContext::Assignment) {
@@ -142,14 +148,14 @@ fn bound_value(
             "specified value cannot be cast to type {} for column \"{name}\"",
             ty.ty.name()
         );
-        return Err(binder.error("42804", message, ast.pos));
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
     }
     Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
 }
 
 pub(super) fn no_inherit_on_partitioned(table: &str) -> SqlError {
     SqlError::new(
-        "42P16",
+        sqlstate::INVALID_TABLE_DEFINITION,
         format!("cannot add NO INHERIT constraint to partitioned table \"{table}\""),
     )
 }

@@ -15,7 +15,7 @@ use catalog::definitions::{Context, Definition};
 use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::{Oid, TableDescriptor};
 use plan::{CommentTarget, DdlPlan, Planned, PolicyChange};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{NameOnTable, PolicyAction, RoleSpec, StoredText};
 
@@ -62,7 +62,7 @@ pub(super) fn policy_statement(
         PolicyAction::Rename(to) if to.name == name => {
             existing_policy(binder, on)?;
             let message = format!("policy \"{name}\" for table \"{}\" already exists", table.name);
-            return Err(SqlError::new("42710", message));
+            return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
         }
         PolicyAction::Rename(to) => {
             (PolicyChange::Rename { from: name, to: to.name.clone() }, "ALTER POLICY")

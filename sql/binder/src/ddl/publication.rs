@@ -9,7 +9,7 @@ use crate::state::Binder;
 use catalog::{Oid, Relation};
 use plan::{DdlPlan, Planned};
 use schema_changes::{NewListing, PublicationChange, PublicationObjects};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashMap;
 use syntax::Result;
 use syntax::ast::{
@@ -77,7 +77,10 @@ fn publication_objects(
                     binder.context.catalog.schema_oid(binder.context.database, name)
                 });
                 bound.schemas.insert(first.ok_or_else(|| {
-                    SqlError::new("3F000", "no schema has been selected for CURRENT_SCHEMA")
+                    SqlError::new(
+                        sqlstate::INVALID_SCHEMA_NAME,
+                        "no schema has been selected for CURRENT_SCHEMA",
+                    )
                 })?);
             }
             PublicationObject::Table { table, columns, filter } => {
@@ -91,7 +94,7 @@ fn publication_objects(
                                 "conflicting or redundant WHERE clauses or column lists for table \"{}\"",
                                 table.name
                             );
-                            return Err(SqlError::new("42710", message));
+                            return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
                         }
                     }
                 }
@@ -119,7 +122,7 @@ fn listings(
         }
         other => {
             return Err(SqlError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 format!("cannot add relation \"{}\" to publication", other.name()),
             ));
         }

@@ -15,7 +15,7 @@ use crate::state::Binder;
 use catalog::RoutineBody;
 use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType, StandardBody};
 use plan::{AlterRoutine, DdlPlan, Planned, RoutineChange};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{
@@ -119,16 +119,26 @@ fn find_routine<'a>(binder: &Binder<'a>, wanted: &RoutineRef) -> Result<&'a Rout
     }
     Err(match (&found[..], signature) {
         (&[only], _) if class_includes(*class, only) => return Ok(only),
-        ([], None) => SqlError::new("42883", format!("could not find a {word} named \"{name}\"")),
-        ([], Some(signature)) => {
-            SqlError::new("42883", format!("{word} {signature} does not exist"))
+        ([], None) => SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("could not find a {word} named \"{name}\""),
+        ),
+        ([], Some(signature)) => SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("{word} {signature} does not exist"),
+        ),
+        ([_], Some(signature)) if *class == RoutineClass::Aggregate => SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("function {signature} is not an aggregate"),
+        ),
+        ([_], Some(signature)) => {
+            SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{signature} is not a {word}"))
         }
-        ([_], Some(signature)) if *class == RoutineClass::Aggregate => {
-            SqlError::new("42809", format!("function {signature} is not an aggregate"))
-        }
-        ([_], Some(signature)) => SqlError::new("42809", format!("{signature} is not a {word}")),
-        _ => SqlError::new("42725", format!("{word} name \"{name}\" is not unique"))
-            .with_hint("Add the argument list."),
+        _ => SqlError::new(
+            sqlstate::AMBIGUOUS_FUNCTION,
+            format!("{word} name \"{name}\" is not unique"),
+        )
+        .with_hint("Add the argument list."),
     })
 }
 
@@ -246,7 +256,13 @@ fn drop_routines(
             Ok(routine) => routines.push(routine.oid),
             // The routine, its schema or one of its types is missing.
             Err(error)
-                if if_exists && matches!(error.sqlstate.as_str(), "42883" | "3F000" | "42704") =>
+                if if_exists
+                    && matches!(
+                        error.sqlstate.as_str(),
+                        sqlstate::UNDEFINED_FUNCTION
+                            | sqlstate::INVALID_SCHEMA_NAME
+                            | sqlstate::UNDEFINED_OBJECT
+                    ) =>
             {
                 missing.push(error.message)
             }
@@ -296,7 +312,10 @@ fn language(stmt: &CreateRoutineStmt) -> Result<Language> {
         None | Some("sql") => Ok(Language::Sql),
         Some("plpgsql") => Ok(Language::Plpgsql),
         Some(name @ ("c" | "internal")) => Err(SqlError::unsupported(format!("LANGUAGE {name}"))),
-        Some(name) => Err(SqlError::new("42704", format!("language \"{name}\" does not exist"))),
+        Some(name) => Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("language \"{name}\" does not exist"),
+        )),
     }
 }
 
@@ -306,7 +325,7 @@ fn check_options(options: &[RoutineOption], routine: &RoutineDescriptor) -> Resu
         O::SecurityDefiner(_) | O::Set(..) | O::SetFromCurrent(_) | O::ResetAll => Ok(()),
         _ if routine.is_procedure() => Err(invalid("invalid attribute in procedure definition")),
         O::Rows(_) if !routine.returns_set => Err(SqlError::new(
-            "22023",
+            sqlstate::INVALID_PARAMETER_VALUE,
             "ROWS is not applicable when function does not return a set",
         )),
         _ => Ok(()),
@@ -314,5 +333,5 @@ fn check_options(options: &[RoutineOption], routine: &RoutineDescriptor) -> Resu
 }
 
 fn is_an_aggregate(name: &ObjectName) -> SqlError {
-    SqlError::new("42809", format!("\"{name}\" is an aggregate function"))
+    SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is an aggregate function"))
 }

@@ -12,7 +12,7 @@ use catalog::routine::{Language, Parameter, PseudoType, RoutineDescriptor, Routi
 use catalog::{BoundSql, Relation};
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Resolver};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{CreateRoutineStmt, ObjectName, ParameterClause, StoredText, TypeRef};
 use syntax::schema::ParameterMode;
@@ -48,7 +48,7 @@ pub(super) fn routine_parameters(
     }
     if parameters.iter().filter(|own| own.mode.is_input()).count() > INPUTS_MAX {
         return Err(SqlError::new(
-            "54023",
+            sqlstate::TOO_MANY_ARGUMENTS,
             format!("functions cannot have more than {INPUTS_MAX} arguments"),
         ));
     }
@@ -144,7 +144,7 @@ fn parameter_default(
     if !fits {
         let (to, from) = (routine_type_name(binder, ty), from.name());
         let message = format!("argument of DEFAULT must be type {to}, not type {from}");
-        return Err(binder.error("42804", message, text.expr.pos));
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, text.expr.pos));
     }
     if let Some(to) = ty.concrete() {
         binder.resolver.coerce(bound, to, CoercionContext::Assignment)?;
@@ -154,7 +154,7 @@ fn parameter_default(
 
 /// 42P13.
 pub(super) fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new("42P13", message)
+    SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message)
 }
 
 /// Checks that a call can determine the routine's types, and that its language can handle them.
@@ -180,7 +180,7 @@ pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
             }
             Some(name) => {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     format!("PL/pgSQL functions cannot accept type {name}"),
                 ));
             }

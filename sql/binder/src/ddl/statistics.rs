@@ -7,7 +7,7 @@ use catalog::temporary::is_temporary;
 use catalog::{Oid, Relation, statistics};
 use plan::{DdlPlan, Planned};
 use schema_changes::{AlterStatistics, NewStatistics, StatisticsChange};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{CreateStatisticsStmt, Ident, ObjectName, StatisticsAction, StatisticsStmt};
 
@@ -36,7 +36,11 @@ pub(super) fn statistics_statement(
                 match statistics_object(binder, name) {
                     Ok(oid) => objects.push(oid),
                     Err(error)
-                        if *if_exists && matches!(error.sqlstate.as_str(), "42704" | "3F000") =>
+                        if *if_exists
+                            && matches!(
+                                error.sqlstate.as_str(),
+                                sqlstate::UNDEFINED_OBJECT | sqlstate::INVALID_SCHEMA_NAME
+                            ) =>
                     {
                         missing.push(error.message);
                     }
@@ -54,11 +58,11 @@ fn new_statistics(binder: &mut Binder<'_>, stmt: &CreateStatisticsStmt) -> Resul
         Relation::Table(table) => table,
         Relation::Virtual(table) => {
             let message = format!("permission denied: \"{}\" is a system catalog", table.name);
-            return Err(SqlError::new("42501", message));
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
         other => {
             let message = format!("cannot define statistics for relation \"{}\"", other.name());
-            return Err(SqlError::new("42809", message));
+            return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message));
         }
     };
     if table.is_partitioned() {
@@ -101,6 +105,9 @@ fn statistics_object(binder: &Binder<'_>, name: &ObjectName) -> Result<Oid> {
         ),
     };
     found.map(|(_, object)| object.oid).ok_or_else(|| {
-        SqlError::new("42704", format!("statistics object \"{name}\" does not exist"))
+        SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("statistics object \"{name}\" does not exist"),
+        )
     })
 }

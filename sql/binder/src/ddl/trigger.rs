@@ -13,7 +13,7 @@ use catalog::routine::FunctionRef;
 use catalog::trigger::{BUILT_IN_FUNCTIONS, TriggerDescriptor};
 use catalog::{BoundSql, Relation, TableDescriptor};
 use plan::{CommentTarget, DdlPlan, Planned, TriggerChange};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::ast::{NameOnTable, ObjectName, StoredText, TriggerAction, TriggerClauses};
 use syntax::schema::{TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerTiming};
@@ -72,7 +72,7 @@ fn new_trigger(
         let id = table.columns[target_column(binder, table, column)?].id;
         if update_columns.contains(&id) {
             return Err(SqlError::new(
-                "42701",
+                sqlstate::DUPLICATE_COLUMN,
                 format!("column \"{}\" specified more than once", column.name),
             ));
         }
@@ -114,9 +114,9 @@ fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result<FunctionRe
         return Ok(FunctionRef::BuiltIn(name.name().to_owned()));
     }
     let found = routines_named(binder, name)?.into_iter().find(|own| own.inputs().next().is_none());
-    found
-        .map(|own| FunctionRef::Routine(own.oid))
-        .ok_or_else(|| SqlError::new("42883", format!("function {name}() does not exist")))
+    found.map(|own| FunctionRef::Routine(own.oid)).ok_or_else(|| {
+        SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {name}() does not exist"))
+    })
 }
 
 fn trigger_when(
@@ -142,12 +142,12 @@ fn trigger_when(
             _ => continue,
         };
         let message = format!("{trigger} trigger's WHEN condition cannot reference {values}");
-        return Err(binder.error("42P17", message, text.pos));
+        return Err(binder.error(sqlstate::INVALID_OBJECT_DEFINITION, message, text.pos));
     }
     let sql = stored_text(binder, Tree::TriggerCondition(&text.expr), &notes, text)?;
     if clauses.timing == TriggerTiming::Before && reads_new_tableoid(&sql)? {
         let message = "BEFORE trigger's WHEN condition cannot reference NEW system columns";
-        return Err(binder.error("0A000", message, text.pos));
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, text.pos));
     }
     Ok(sql)
 }
@@ -160,7 +160,10 @@ fn reads_new_tableoid(sql: &str) -> Result<bool> {
 
 pub(super) fn missing(on: &NameOnTable, kind: &str) -> SqlError {
     let (name, table) = (&on.name.name, on.table.name());
-    SqlError::new("42704", format!("{kind} \"{name}\" for table \"{table}\" does not exist"))
+    SqlError::new(
+        sqlstate::UNDEFINED_OBJECT,
+        format!("{kind} \"{name}\" for table \"{table}\" does not exist"),
+    )
 }
 
 /// The notice of DROP ... IF EXISTS if `lookup` has missed the object or its table.
@@ -172,8 +175,8 @@ pub(super) fn notice_if_missing(
     let Err(error) = lookup else { return Ok(None) };
     let (name, table) = (&on.name.name, &on.table);
     match error.sqlstate.as_str() {
-        "42P01" => Ok(Some(format!("{error}, skipping"))),
-        "42704" => {
+        sqlstate::UNDEFINED_TABLE => Ok(Some(format!("{error}, skipping"))),
+        sqlstate::UNDEFINED_OBJECT => {
             Ok(Some(format!("{kind} \"{name}\" for relation \"{table}\" does not exist, skipping")))
         }
         _ => Err(error),

@@ -16,7 +16,7 @@ use catalog::types::TypeDescriptor;
 use datum::{ColumnType, SqlType};
 use plan::{DdlPlan, Planned};
 use schema_changes::{NewCheck, NewRange, NewType, NewTypeKind, TypeChange};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{
@@ -60,17 +60,20 @@ pub(super) fn defined_type<'a>(
     name: &ObjectName,
     is_domain: bool,
 ) -> Result<&'a Arc<TypeDescriptor>> {
-    let missing = || SqlError::new("42704", format!("type \"{name}\" does not exist"));
+    let missing =
+        || SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"));
     let (ty, catalog) = (find_type(binder, name)?.ok_or_else(missing)?, binder.context.catalog);
     match catalog.defined_type(ty.oid()) {
         Some(found) if !is_domain || found.domain().is_some() => Ok(found),
-        _ if is_domain => Err(SqlError::new("42809", format!("{ty} is not a domain"))),
+        _ if is_domain => {
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{ty} is not a domain")))
+        }
         _ if catalog.relation_by_oid(ty.oid()).is_some() && ty.defined_oid().is_some() => {
-            Err(SqlError::new("42809", format!("{ty} is a table's row type"))
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{ty} is a table's row type"))
                 .with_hint("Use ALTER TABLE instead."))
         }
         _ => Err(SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("{ty} is not an enum, a domain or a composite type"),
         )),
     }
@@ -80,7 +83,7 @@ fn bind_attribute(binder: &Binder<'_>, clause: &ColumnClause) -> Result<ViewColu
     let ty = bind_type(binder, &clause.ty)?;
     if is_pseudo(&ty) {
         let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
-        return Err(SqlError::new("42P16", message));
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     let collation = declared_collation(binder, clause.collation.as_ref(), &ty)?;
     Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
@@ -90,7 +93,11 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
     let (mut element, mut collation, mut multirange, mut class) = (None, None, None, None);
     for (at, (option, value)) in options.iter().enumerate() {
         if options[..at].iter().any(|(earlier, _)| earlier.name == option.name) {
-            return Err(binder.error("42601", "conflicting or redundant options", option.pos));
+            return Err(binder.error(
+                sqlstate::SYNTAX_ERROR,
+                "conflicting or redundant options",
+                option.pos,
+            ));
         }
         match option.name.as_str() {
             "subtype" => element = Some(bind_type(binder, value)?),
@@ -129,7 +136,7 @@ fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeK
     let base = bind_type(binder, &clause.ty)?;
     if is_pseudo(&base) {
         return Err(SqlError::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!("\"{base}\" is not a valid base type for a domain"),
         ));
     }
@@ -152,7 +159,7 @@ fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeK
             ColumnConstraint::Table(check) => checks.push(domain_check(binder, check, &base)?),
             ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     "specifying GENERATED not supported for domains",
                 ));
             }
@@ -173,7 +180,7 @@ fn domain_check(
     let text = match &clause.kind {
         ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
             let message = "specifying constraint enforceability not supported for domains";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         ConstraintClauseKind::Check(text) => text,
         ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),
@@ -198,7 +205,8 @@ fn type_change(
     ty: &TypeDescriptor,
     action: &AlterTypeAction,
 ) -> Result<TypeChange> {
-    let not_a_domain = || SqlError::new("42809", format!("{} is not a domain", ty.name));
+    let not_a_domain =
+        || SqlError::new(sqlstate::WRONG_OBJECT_TYPE, format!("{} is not a domain", ty.name));
     let base = || ty.domain().map(|domain| &domain.base).ok_or_else(not_a_domain);
     Ok(match action {
         AlterTypeAction::Plain(edit) => plain_change(edit.clone()),
@@ -232,10 +240,19 @@ fn drop_types(
     for name in names {
         match bind_type(binder, name) {
             Ok(ty) if is_domain && ty.own_domain().is_none() => {
-                return Err(SqlError::new("42809", format!("\"{}\" is not a domain", name.name)));
+                return Err(SqlError::new(
+                    sqlstate::WRONG_OBJECT_TYPE,
+                    format!("\"{}\" is not a domain", name.name),
+                ));
             }
             Ok(ty) => types.push(ty.oid()),
-            Err(error) if if_exists && matches!(error.sqlstate.as_str(), "42704" | "3F000") => {
+            Err(error)
+                if if_exists
+                    && matches!(
+                        error.sqlstate.as_str(),
+                        sqlstate::UNDEFINED_OBJECT | sqlstate::INVALID_SCHEMA_NAME
+                    ) =>
+            {
                 missing.push(error.message)
             }
             Err(error) => return Err(error),

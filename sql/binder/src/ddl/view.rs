@@ -12,7 +12,7 @@ use crate::state::Binder;
 use catalog::{BoundSql, ColumnId, Dependency, Relation, ViewColumn};
 use plan::{DdlPlan, Planned, Rel};
 use schema_changes::NewView;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::ast::{Ident, ObjectName, Pos, Query, Stmt};
 use syntax::{Result, Tok, tokenize};
 
@@ -27,14 +27,14 @@ pub(super) fn new_view(
     let (rel, definition) = view_query(binder, query, definition)?;
     if columns.len() > rel.width() {
         let message = "CREATE VIEW specifies more column names than columns";
-        return Err(binder.error("42601", message, columns[rel.width()].pos));
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, columns[rel.width()].pos));
     }
     let mut view_columns: Vec<ViewColumn> = Vec::new();
     for (i, field) in rel.fields.iter().enumerate() {
         let name = columns.get(i).map_or_else(|| field.name.clone(), |n| n.name.clone());
         if view_columns.iter().any(|c| c.name == name) {
             let message = format!("column \"{name}\" specified more than once");
-            return Err(SqlError::new("42701", message));
+            return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
         }
         let collation = derived_collation(field, || {
             format!("could not determine which collation to use for view column \"{name}\"")
@@ -79,7 +79,7 @@ pub(super) fn view_options(
 pub(super) fn allow_check_option(binder: &mut Binder<'_>, query: &Query) -> Result<()> {
     let Some(why) = why_not_updatable(binder, query)? else { return Ok(()) };
     let message = "WITH CHECK OPTION is supported only on automatically updatable views";
-    Err(SqlError::new("0A000", message).with_hint(why))
+    Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(why))
 }
 
 /// The bound query, and its text as the catalog keeps it.
@@ -92,7 +92,7 @@ pub(super) fn view_query(
     // Of the statements with a definition, only CREATE MATERIALIZED VIEW sees the variables of a routine.
     if notes.reads_parameters() && binder.variables.is_some() {
         let message = "materialized views may not be defined using bound parameters";
-        return Err(SqlError::new("0A000", message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let sql = stored_form(binder, Tree::Query(query, &[]), &notes)?;
     // With all its parentheses it may be nested too deeply to be read back.
@@ -147,7 +147,10 @@ pub(super) fn bind_refresh(
         _ => None,
     };
     let view = view.ok_or_else(|| {
-        SqlError::new("0A000", format!("\"{}\" is not a materialized view", name.name()))
+        SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("\"{}\" is not a materialized view", name.name()),
+        )
     })?;
     if concurrently && !with_data {
         return Err(SqlError::syntax(
@@ -159,7 +162,10 @@ pub(super) fn bind_refresh(
     }
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let Stmt::Query(query) = &*statement.ast else {
-        return Err(SqlError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        return Err(SqlError::new(
+            sqlstate::INTERNAL_ERROR,
+            format!("view \"{}\" is not a query", view.name),
+        ));
     };
     binder.view = Some(view.clone());
     let rel = binder.apart(Some(view.search_path.clone()), |b| top_query(b, query))?;
@@ -167,7 +173,7 @@ pub(super) fn bind_refresh(
     let types = rel.fields.iter().map(|field| &field.ty.ty);
     if !types.eq(view.columns.iter().map(|column| &column.ty.ty)) {
         return Err(SqlError::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!(
                 "the query of materialized view \"{}\" no longer has the types of its columns",
                 view.name

@@ -11,7 +11,7 @@ use catalog::expiry::EXPRESSION;
 use catalog::{BoundSql, Catalog, ColumnId, Rights, TableDescriptor};
 use datum::{SqlType, TypeContext};
 use schema_changes::NewTable;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::Ordering;
 use syntax::ast::StoredText;
 use syntax::{Result, Tok, parse_expr, tokenize};
@@ -85,7 +85,10 @@ fn bind<T>(
         SqlError::new(&error.sqlstate, message)
     };
     if tokenize(sql).map_err(in_option)?.iter().any(|token| matches!(token.tok, Tok::Param(_))) {
-        return Err(in_option(SqlError::new("42P02", "it cannot have a parameter")));
+        return Err(in_option(SqlError::new(
+            sqlstate::UNDEFINED_PARAMETER,
+            "it cannot have a parameter",
+        )));
     }
     let text =
         StoredText { expr: parse_expr(sql).map_err(in_option)?, sql: sql.to_owned(), pos: 0 };
@@ -100,7 +103,7 @@ fn bind<T>(
         }
         if *expr.sql_type() != SqlType::Timestamptz {
             let message = format!("{EXPRESSION} must be of type timestamp with time zone");
-            return Err(SqlError::new("42804", message));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         finish(binder, Bound { text: &text, expr, notes })
     })

@@ -24,7 +24,7 @@ use catalog::view_shape::ViewShape;
 use catalog::{BoundSql, Catalog, Oid, Rights, TableDescriptor, ViewDescriptor};
 use datum::{ColumnType, TypeContext};
 use expr::{EvalContext, ParamTypes, Resolver};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -38,7 +38,10 @@ use typed_text::qualified_text;
 /// 42P02 if it reads a parameter of the statement.
 pub(crate) fn stored_form(binder: &Binder<'_>, tree: Tree<'_>, notes: &Notes) -> Result<BoundSql> {
     if let Some(number) = notes.first_parameter {
-        return Err(SqlError::new("42P02", format!("there is no parameter ${number}")));
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_PARAMETER,
+            format!("there is no parameter ${number}"),
+        ));
     }
     let (catalog, names) = (binder.context.catalog, Names::qualifying(binder.context.database));
     print_tree(binder, tree, notes, catalog, names, Style::Stored).map(BoundSql::from_binder)
@@ -164,8 +167,8 @@ pub fn row_filter(
 pub fn domain_check(catalog: &Catalog, domain: Oid, check: Oid) -> Result<::expr::Expr> {
     let found = catalog.domain_check(check).filter(|(ty, _)| ty.oid == domain);
     let found = found.and_then(|(ty, check)| Some((ty, &ty.domain()?.base, &check.sql)));
-    let (ty, base, sql) =
-        found.ok_or_else(|| SqlError::new("XX000", "a domain's check is missing"))?;
+    let (ty, base, sql) = found
+        .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a domain's check is missing"))?;
     let bind = |binder: &mut Binder<'_>| over_value(binder, sql, base);
     with_binder_of(ty.owner, catalog, ty.database, None, sql, &TypeContext::default(), bind)
 }
@@ -305,14 +308,20 @@ fn bind_and_print<T>(
         Context::Query(_) => {
             let statement = parse_one(definition.sql, catalog::TABLE_OPTIONS)?;
             let (Stmt::Query(query), Some(view)) = (&*statement.ast, binder.view.clone()) else {
-                return Err(SqlError::new("XX000", "a view's definition is not a query"));
+                return Err(SqlError::new(
+                    sqlstate::INTERNAL_ERROR,
+                    "a view's definition is not a query",
+                ));
             };
             let (_, notes) = binder.noting(|b| top_query(b, query))?;
             let names: Vec<&str> = view.columns.iter().map(|column| column.name.as_str()).collect();
             return print(binder, Tree::Query(query, &names), &notes);
         }
         Context::Body(_) => {
-            return Err(SqlError::new("XX000", "a routine's body is not an expression"));
+            return Err(SqlError::new(
+                sqlstate::INTERNAL_ERROR,
+                "a routine's body is not an expression",
+            ));
         }
         Context::Default(_) | Context::Row(None) => Scope::default(),
         Context::Row(Some(table)) | Context::Policy(table) => policy_scope(binder, table),

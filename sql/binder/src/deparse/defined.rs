@@ -7,7 +7,7 @@ use catalog::Oid;
 use catalog::deparse::qualified;
 use catalog::routine::RoutineDescriptor;
 use datum::SqlType;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind};
 
@@ -42,7 +42,8 @@ impl Printer<'_> {
     /// `text` is that of `ast`, which a cast of the catalog may convert.
     pub(super) fn with_defined_cast(&self, ast: &Ast, text: Text) -> Result<Text> {
         let Some((oid, _)) = self.notes.cast_of(ast) else { return Ok(text) };
-        let missing = |oid: Oid| SqlError::new("XX000", format!("cast {oid} is gone"));
+        let missing =
+            |oid: Oid| SqlError::new(sqlstate::INTERNAL_ERROR, format!("cast {oid} is gone"));
         let cast = self.catalog.routine(*oid).ok_or_else(|| missing(*oid))?;
         let types =
             Vec::from_iter(cast.inputs().filter_map(|own| Some(own.ty.concrete()?.ty.clone())));

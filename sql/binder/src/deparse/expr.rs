@@ -5,7 +5,7 @@ use super::reference::is_star;
 use super::{Printer, Style};
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, LikeKind, Quantified, Query, Subscript};
 
@@ -96,8 +96,9 @@ impl Printer<'_> {
                 let text = note.and_then(|note| {
                     Some((self.output(note.value.as_ref()?, &note.ty.ty)?, &note.ty))
                 });
-                let (text, ty) =
-                    text.ok_or_else(|| SqlError::new("XX000", "a constant was not bound"))?;
+                let (text, ty) = text.ok_or_else(|| {
+                    SqlError::new(sqlstate::INTERNAL_ERROR, "a constant was not bound")
+                })?;
                 atom(self.constant(&text, ty))
             }
             ExprKind::Param(number) => atom(self.parameter(*number as usize)),

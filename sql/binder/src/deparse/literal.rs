@@ -4,7 +4,7 @@ use super::expr::{Parent, Shape, Text};
 use super::{Printer, Style};
 use datum::defined::ARRAY_OID_OFFSET;
 use datum::{Category, ColumnType, Datum, SqlType, TypeContext, codec};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, TypeName};
 
@@ -23,7 +23,9 @@ impl Printer<'_> {
 
     pub(super) fn type_named(&self, name: &TypeName) -> Result<ColumnType> {
         let noted = self.notes.types.get(&name.pos).cloned();
-        noted.ok_or_else(|| SqlError::new("XX000", format!("type {} was not bound", name.name)))
+        noted.ok_or_else(|| {
+            SqlError::new(sqlstate::INTERNAL_ERROR, format!("type {} was not bound", name.name))
+        })
     }
 
     pub(super) fn type_name(&self, ty: &ColumnType) -> String {

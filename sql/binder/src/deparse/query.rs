@@ -9,7 +9,7 @@ use crate::query::locking::words;
 use crate::query::scalar::call::column_name;
 use datum::keywords::quote_identifier;
 use datum::{PgVersion, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{
     CteBody, CteDef, Distinct, Expr as Ast, ExprKind, FromItem, GroupItem, Query, Select,
@@ -122,7 +122,7 @@ impl Printer<'_> {
                     CteBody::Query(query) => p.query(query, &[])?.0,
                     _ if !matches!(p.tree, Tree::Statement(..)) => {
                         let message = "views must not contain data-modifying statements in WITH";
-                        return Err(SqlError::new("0A000", message));
+                        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
                     }
                     CteBody::Insert(insert) => p.insert(insert)?,
                     CteBody::Update(update) => p.update(update)?,

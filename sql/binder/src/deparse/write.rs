@@ -7,7 +7,7 @@ use crate::query::write::indirection::Part;
 use catalog::Oid;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{
     AssignedColumn, Assignment, ConflictTarget, Delete, Expr as Ast, ExprKind, Ident, Indirection,
@@ -23,7 +23,10 @@ impl Printer<'_> {
             Stmt::Update(update) => self.update(update),
             Stmt::Delete(delete) => self.delete(delete),
             Stmt::Merge(merge) => self.merge(merge),
-            _ => Err(SqlError::new("XX000", "a utility statement cannot be printed")),
+            _ => Err(SqlError::new(
+                sqlstate::INTERNAL_ERROR,
+                "a utility statement cannot be printed",
+            )),
         }
     }
 
@@ -123,7 +126,8 @@ impl Printer<'_> {
         rest: impl FnOnce(&mut Self, Oid) -> Result<String>,
     ) -> Result<String> {
         let table = self.notes.relations.get(&target.pos()).copied();
-        let table = table.ok_or_else(|| SqlError::new("XX000", "a target was not bound"))?;
+        let table = table
+            .ok_or_else(|| SqlError::new(sqlstate::INTERNAL_ERROR, "a target was not bound"))?;
         self.note_target_columns(table);
         self.over_tables(true, |p| {
             let with = with.map_or(Ok(String::new()), |with| p.with(with))?;

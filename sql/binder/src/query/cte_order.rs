@@ -1,6 +1,6 @@
 //! Which items of WITH RECURSIVE read which: an item may name a later one, and is bound after it.
 
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::{BTreeSet, HashSet};
 use syntax::Result;
 use syntax::ast::{
@@ -31,7 +31,7 @@ pub(super) fn binding_order(with: &With) -> Result<Vec<(usize, bool)>> {
             |at: &usize| read[*at].iter().all(|own| *own == name(*at) || !unbound.contains(own));
         let Some(next) = open.iter().position(is_ready) else {
             let message = "mutual recursion between WITH items is not implemented";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };
         let at = open.remove(next);
         unbound.remove(name(at));

@@ -12,7 +12,7 @@ use crate::scope::{Clause, Scope, ScopeColumn};
 use crate::state::Binder;
 use expr::Expr;
 use plan::{Field, Rel, RelNode};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{CteDef, Cycle, Expr as Ast, ExprKind, FromItem, Ident, SelectItem, SetExpr};
 
@@ -122,12 +122,12 @@ fn listed(binder: &Binder<'_>, clause: &str, names: &[Ident], fields: &[Field]) 
     for Ident { name, pos } in names {
         let Some(at) = fields.iter().position(|field| field.name == *name) else {
             let message = format!("{clause} column \"{name}\" not in WITH query column list");
-            return Err(binder.error("42601", message, *pos));
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, message, *pos));
         };
         let column = format!("c{at}");
         if columns.contains(&column) {
             return Err(binder.error(
-                "42701",
+                sqlstate::DUPLICATE_COLUMN,
                 format!("{clause} column \"{name}\" specified more than once"),
                 *pos,
             ));
@@ -152,7 +152,7 @@ fn check_added_names(binder: &Binder<'_>, def: &CteDef, fields: &[Field]) -> Res
             }
             None => continue,
         };
-        return Err(binder.error("42601", message, *pos));
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, *pos));
     }
     Ok(())
 }
@@ -167,7 +167,11 @@ fn marks(binder: &mut Binder<'_>, cycle: &Cycle) -> Result<Vec<Expr>> {
     let marks = marks?;
     if let Some(at) = marks.iter().position(|mark| !mark.is_row_independent() || mark.is_volatile())
     {
-        return Err(binder.error("42601", "a cycle mark value must be a constant", values[at].pos));
+        return Err(binder.error(
+            sqlstate::SYNTAX_ERROR,
+            "a cycle mark value must be a constant",
+            values[at].pos,
+        ));
     }
     let ty = binder.resolver.common_type("CYCLE", &Vec::from_iter(&marks))?;
     marks
@@ -217,14 +221,14 @@ impl Traversal<'_> {
         let SetExpr::Select(select) = select else {
             let message =
                 "with a SEARCH or CYCLE clause, the right side of the UNION must be a SELECT";
-            return Err(SqlError::new("42601", message));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
         };
         let Some(alias) = select.from.iter().find_map(|item| alias_of(item, name)).cloned() else {
             let message = format!(
                 "with a SEARCH or CYCLE clause, the recursive reference to WITH query \"{}\" must be at the top level of its right-hand SELECT",
                 name.name
             );
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };
         select.items.extend(self.added.iter().map(|added| {
             let column = Ident { name: added.name.clone(), pos: name.pos };

@@ -24,7 +24,7 @@ use catalog::policy::{PolicyDescriptor, PolicyExpression};
 use catalog::{Rights, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{PolicyChecks, RowCheck};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::schema::PolicyCommand;
@@ -109,7 +109,7 @@ pub(super) fn policies_of(
             "query would be affected by row-level security policy for table \"{}\"",
             table.name
         );
-        let error = SqlError::new("42501", message);
+        let error = SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message);
         let hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY.";
         return Err(if rights.inherits(table.owner) { error.with_hint(hint) } else { error });
     }
@@ -240,7 +240,7 @@ fn policy_condition<'a>(
     let table = &policies.table;
     let recursion = || {
         SqlError::new(
-            "42P17",
+            sqlstate::INVALID_OBJECT_DEFINITION,
             format!("infinite recursion detected in policy for relation \"{}\"", table.name),
         )
     };

@@ -40,8 +40,12 @@ const OLDER_VALUES: [(&str, &str); 11] = [
 
 /// The canonical language tag, and the collator.
 pub(super) fn open(name: &str) -> Result<(String, CollatorBorrowed<'static>)> {
-    let invalid =
-        || SqlError::new("22023", format!("could not open collator for locale \"{name}\""));
+    let invalid = || {
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            format!("could not open collator for locale \"{name}\""),
+        )
+    };
     let tag = (name.len() <= NAME_BYTES_MAX).then(|| as_tag(name)).flatten();
     let locale = tag.and_then(|tag| Locale::try_from_str(&tag).ok()).ok_or_else(invalid)?;
     let mut options = CollatorOptions::default();

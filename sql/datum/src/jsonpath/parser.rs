@@ -86,7 +86,10 @@ impl Parser<'_> {
     fn grow(&mut self) -> Result<()> {
         self.height += 1;
         if self.height > DEPTH_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "stack depth limit exceeded",
+            ));
         }
         Ok(())
     }

@@ -34,7 +34,7 @@ pub fn check(path: &str) -> Result<()> {
             return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
         }
         if valid > LABEL_CHARS_MAX {
-            return Err(SqlError::new("42622", "label string is too long"));
+            return Err(SqlError::new(sqlstate::NAME_TOO_LONG, "label string is too long"));
         }
         if at == LABELS_MAX {
             let message =

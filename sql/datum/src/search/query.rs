@@ -260,7 +260,7 @@ impl TsQuery {
         if depth <= DEPTH_MAX {
             return Ok(());
         }
-        Err(SqlError::new("54001", "stack depth limit exceeded")
+        Err(SqlError::new(sqlstate::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
             .with_detail(format!("A tsquery can have {DEPTH_MAX} levels of operators.")))
     }
 }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use crate::blanks::is_blank;
 use crate::{ArrayDim, ArrayValue, Datum, RecordValue, SqlType, TypeContext};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// As in PostgreSQL.
 const TEXT_BYTES_MAX: usize = 0x3fff_ffff;
@@ -74,7 +74,10 @@ fn is_escaped(byte: &u8) -> bool {
 }
 
 fn too_long() -> SqlError {
-    SqlError::new("54000", "the text of an array or a record can have at most 1 GiB")
+    SqlError::new(
+        sqlstate::PROGRAM_LIMIT_EXCEEDED,
+        "the text of an array or a record can have at most 1 GiB",
+    )
 }
 
 #[derive(Clone, Copy)]

@@ -3,7 +3,7 @@
 use crate::blanks::is_blank;
 use crate::types::defined::Composite;
 use crate::{Datum, Result, TypeContext, text};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Reads `(1,"a b",)`: an empty field is NULL, and quotes and backslashes protect any character.
 pub(super) fn parse_fields(
@@ -12,7 +12,11 @@ pub(super) fn parse_fields(
     ctx: &TypeContext,
 ) -> Result<Vec<Datum>> {
     let malformed = |detail: &str| {
-        SqlError::new("22P02", format!("malformed record literal: \"{input}\"")).with_detail(detail)
+        SqlError::new(
+            sqlstate::INVALID_TEXT_REPRESENTATION,
+            format!("malformed record literal: \"{input}\""),
+        )
+        .with_detail(detail)
     };
     let body = input.trim_start_matches(is_blank).strip_prefix('(');
     let mut rest = body.ok_or_else(|| malformed("Missing left parenthesis."))?;

@@ -2,7 +2,7 @@
 
 use super::defined::Composite;
 use crate::{Result, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 impl SqlType {
@@ -51,11 +51,14 @@ impl Composite {
         let name = &other.names[index];
         match self.types[at] == other.types[index] {
             true => Ok(Some(at)),
-            false => Err(SqlError::new("42804", format!("attribute \"{name}\" has wrong type"))
-                .with_detail(format!(
-                    "The value has type {}, but the query expects {}.",
-                    self.types[at], other.types[index]
-                ))),
+            false => Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("attribute \"{name}\" has wrong type"),
+            )
+            .with_detail(format!(
+                "The value has type {}, but the query expects {}.",
+                self.types[at], other.types[index]
+            ))),
         }
     }
 }

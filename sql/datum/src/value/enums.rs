@@ -3,7 +3,7 @@
 use crate::keywords::quote_identifier;
 use crate::types::defined::{DefinedType, EnumLabel};
 use crate::{Datum, Result, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
@@ -36,7 +36,10 @@ impl DefinedType {
         let position = self.labels().iter().position(|label| *label.name == *name);
         position.map(|position| self.value_at(position)).ok_or_else(|| {
             let ty = quote_identifier(&self.name);
-            SqlError::new("22P02", format!("invalid input value for enum {ty}: \"{name}\""))
+            SqlError::new(
+                sqlstate::INVALID_TEXT_REPRESENTATION,
+                format!("invalid input value for enum {ty}: \"{name}\""),
+            )
         })
     }
 
@@ -45,7 +48,7 @@ impl DefinedType {
         position.map(|position| self.value_at(position)).map_err(|_| {
             let ty = quote_identifier(&self.name);
             let message = format!("a value of enum {ty} is newer than this statement's catalog");
-            SqlError::new("40001", message)
+            SqlError::new(sqlstate::SERIALIZATION_FAILURE, message)
         })
     }
 }

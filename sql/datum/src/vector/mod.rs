@@ -222,7 +222,7 @@ fn check_entry_count(count: usize) -> Result<()> {
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new("22000", message)
+    SqlError::new(sqlstate::DATA_EXCEPTION, message)
 }
 
 fn too_large(message: String) -> SqlError {

@@ -11,7 +11,7 @@ use core_domain::{KvTransaction, ReadAt, ScanOptions, TxnOptions};
 use plan::MaintainedTable;
 use sql_base::cpu::supervised;
 use sql_base::memory::Kept;
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -61,7 +61,7 @@ pub(crate) fn may_maintain(table: Oid, action: &str, ctx: &ExecContext) -> bool 
     if !may {
         let (_, name) = ctx.catalog.describe(table);
         ctx.notice(SqlError::warning(
-            "01000",
+            sqlstate::WARNING,
             format!("skipping \"{name}\" --- only table or database owner can {action} it"),
         ));
     }

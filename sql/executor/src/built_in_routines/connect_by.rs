@@ -12,7 +12,7 @@ use crate::nested::Nested;
 use datum::{ColumnType, Datum, SqlType};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// A row of the table that has not been visited yet.
 struct Node {
@@ -40,7 +40,7 @@ pub(super) async fn rows(
     while let Some(node) = pending.pop() {
         branch.truncate(node.level);
         if branch.contains(&node.key) {
-            return Err(SqlError::new("42P19", "infinite recursion detected"));
+            return Err(SqlError::new(sqlstate::INVALID_RECURSION, "infinite recursion detected"));
         }
         branch.push(node.key.clone());
         let literal = node.key.replace('\\', "\\\\").replace('\'', "''");

@@ -6,7 +6,7 @@ use crate::nested::Nested;
 use datum::ColumnType;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 
 /// The source has a name, a category and a value. The values fill the columns from the left, whatever their categories.
@@ -41,14 +41,18 @@ pub(super) async fn by_category(
     for (at, row) in listed.rows.iter().enumerate() {
         let ([category], [ty]) = (row.as_slice(), types.as_slice()) else {
             return Err(SqlError::new(
-                "22023",
+                sqlstate::INVALID_PARAMETER_VALUE,
                 "the crosstab categories query must return one column",
             ));
         };
-        let category = text_of(category, ty, host)?
-            .ok_or_else(|| SqlError::new("22004", "crosstab category value must not be null"))?;
+        let category = text_of(category, ty, host)?.ok_or_else(|| {
+            SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "crosstab category value must not be null",
+            )
+        })?;
         if positions.insert(category, at).is_some() {
-            return Err(SqlError::new("42710", "duplicate category name"));
+            return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, "duplicate category name"));
         }
     }
     let (result, types) = query(source, host).await?;
@@ -57,7 +61,7 @@ pub(super) async fn by_category(
     }
     if positions.is_empty() {
         let message = "crosstab categories query must return at least one row";
-        return Err(SqlError::new("21000", message));
+        return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
     }
     if types.len() < 3 {
         return Err(invalid_source());
@@ -106,6 +110,6 @@ async fn pivot(
 }
 
 fn invalid_source() -> SqlError {
-    SqlError::new("22023", "invalid crosstab source data query")
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "invalid crosstab source data query")
         .with_detail("The query must return 3 columns: row_name, category, and value.")
 }

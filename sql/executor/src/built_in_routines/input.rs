@@ -4,7 +4,7 @@ use crate::nested::Nested;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// Why `text` is not a value of the type, if it is not.
 ///
@@ -31,7 +31,8 @@ pub(super) async fn fault(
         host.release_subtransaction();
         return Ok(None);
     };
-    if error.sqlstate != "23502" && error.sqlstate != "23514" {
+    if error.sqlstate != sqlstate::NOT_NULL_VIOLATION && error.sqlstate != sqlstate::CHECK_VIOLATION
+    {
         return Err(error);
     }
     host.rollback_subtransaction().await?;
@@ -40,7 +41,8 @@ pub(super) async fn fault(
 
 /// Bad data, and for the `reg` types a name that is malformed or finds nothing.
 fn is_about_input(sqlstate: &str) -> bool {
-    sqlstate != "42501" && matches!(sqlstate.get(..2), Some("22" | "3F" | "42"))
+    sqlstate != sqlstate::INSUFFICIENT_PRIVILEGE
+        && matches!(sqlstate.get(..2), Some("22" | "3F" | "42"))
 }
 
 fn may_have_domains(ty: &ColumnType) -> bool {
@@ -74,7 +76,12 @@ pub(super) fn error_info(fault: Option<SqlError>) -> Row {
 pub(super) fn type_modifier(type_name: &str, host: &dyn Nested) -> SqlResult<Datum> {
     match host.type_named(type_name) {
         Ok(ty) => Ok(ty.declared_typmod().into()),
-        Err(error) if error.sqlstate == "42704" || error.sqlstate == "3F000" => Ok(Datum::Null),
+        Err(error)
+            if error.sqlstate == sqlstate::UNDEFINED_OBJECT
+                || error.sqlstate == sqlstate::INVALID_SCHEMA_NAME =>
+        {
+            Ok(Datum::Null)
+        }
         Err(error) => Err(error),
     }
 }

@@ -13,7 +13,7 @@ use catalog::routine::{Language, RoutineDescriptor, RoutineKind, RoutineType};
 use datum::{ColumnType, Datum, SqlType};
 use expr::BoundRoutine;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::Variables;
 use syntax::schema::{Parallel, Volatility};
@@ -65,7 +65,7 @@ pub async fn call(
         _ if columns.is_empty() => {
             let message =
                 "function returning record called in context that cannot accept type record";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         ("connectby", _) => connect_by::rows(args, &columns, host).await?,
         (_, [source]) => crosstab::by_position(source, &columns, host).await?,
@@ -117,5 +117,5 @@ async fn row_from_texts(
 }
 
 fn invalid_columns(detail: &str) -> SqlError {
-    SqlError::new("42804", "invalid return type").with_detail(detail)
+    SqlError::new(sqlstate::DATATYPE_MISMATCH, "invalid return type").with_detail(detail)
 }

@@ -8,7 +8,7 @@ use copy_format::{CopyOptions, LogVerbosity, OnError, excerpt};
 use datum::Datum;
 use plan::CopyField;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// The rows that ON_ERROR has skipped, and the options that concern them.
 pub(super) struct Skipped {
@@ -34,7 +34,10 @@ impl CopyInState {
     pub(super) fn values_or_skip(&mut self, fields: &[CopyField]) -> SqlResult<Option<Row>> {
         if let Some(i) = self.records.defaults().iter().find(|i| fields[**i].default.is_none()) {
             let detail = format!("Column \"{}\" has no default value.", self.records.name(*i));
-            let error = SqlError::new("22P04", "unexpected default marker in COPY data");
+            let error = SqlError::new(
+                sqlstate::BAD_COPY_FILE_FORMAT,
+                "unexpected default marker in COPY data",
+            );
             return Err(self.in_line(error.with_detail(detail)));
         }
         let mut row = Vec::with_capacity(fields.len());
@@ -110,7 +113,7 @@ impl CopyInState {
                 let message = format!(
                     "skipped more than REJECT_LIMIT ({limit}) rows due to data type incompatibility"
                 );
-                Err(self.in_field(i, SqlError::new("22P02", message)))
+                Err(self.in_field(i, SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, message)))
             }
             _ => Ok(()),
         }
@@ -131,10 +134,12 @@ impl CopyInState {
 
 /// Whether an input function has refused the text itself: bad data, bad syntax, or the name of a missing object.
 fn is_bad_input(sqlstate: &str) -> bool {
-    sqlstate != "42501" && ["22", "3F", "42"].iter().any(|class| sqlstate.starts_with(class))
+    sqlstate != sqlstate::INSUFFICIENT_PRIVILEGE
+        && ["22", "3F", "42"].iter().any(|class| sqlstate.starts_with(class))
 }
 
 /// An error with a context comes from within a function that the constraint calls.
 fn violates_domain(error: &SqlError) -> bool {
-    matches!(error.sqlstate.as_str(), "23502" | "23514") && error.context.is_none()
+    matches!(error.sqlstate.as_str(), sqlstate::NOT_NULL_VIOLATION | sqlstate::CHECK_VIOLATION)
+        && error.context.is_none()
 }

@@ -5,7 +5,7 @@ use catalog::expiry::EXPRESSION;
 use catalog::expiry_effects::check_levels;
 use catalog::{Catalog, Oid, difference};
 use plan::{AlterTable, DdlPlan};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// Checks the result of the whole statement, which may drop a column and replace the expression together.
 ///
@@ -27,9 +27,8 @@ pub(super) fn refuse_dropped_columns(
                 let (table, column) = (&old.name, &dropped.name);
                 let message =
                     format!("{EXPRESSION} of table \"{table}\" needs column \"{column}\"");
-                return Err(
-                    SqlError::new("42703", message).with_hint("Reset the option, or set it anew.")
-                );
+                return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message)
+                    .with_hint("Reset the option, or set it anew."));
             }
         }
     }

@@ -51,7 +51,7 @@ use plan::{DdlPlan, Planned};
 use schema_changes::private::SchemaLocks;
 use schema_changes::table::index_state;
 use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 
@@ -238,7 +238,7 @@ fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
 }
 
 fn in_progress(message: String, index: &str) -> SqlError {
-    SqlError::new("55006", message)
+    SqlError::new(sqlstate::OBJECT_IN_USE, message)
         .with_detail(format!("Index \"{index}\" is being built or dropped."))
         .with_hint(
             "Wait for its job in shanghai.jobs, or end it with CANCEL JOB or a plain DROP INDEX.",
@@ -283,9 +283,10 @@ fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
         .chain(&new.inverted)
         .any(|own| !is_immutable(own) && was_immutable(own.index.oid))
     {
-        true => {
-            Err(SqlError::new("42P17", "functions in index expression must be marked IMMUTABLE"))
-        }
+        true => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "functions in index expression must be marked IMMUTABLE",
+        )),
         false => Ok(()),
     }
 }

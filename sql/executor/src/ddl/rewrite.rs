@@ -20,7 +20,7 @@ use plan::Check;
 use schema_changes::Rewrite;
 use schema_changes::table::column;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -222,7 +222,10 @@ impl<'a> Converter<'a> {
         value.clear();
         let is_whole = to.encoder.append_changed(stored, |at| !is_copied[at], row, lineage, value);
         is_whole.then_some(()).ok_or_else(|| {
-            SqlError::new("XX001", format!("a row of table {} is damaged", to.table.name))
+            SqlError::new(
+                sqlstate::DATA_CORRUPTED,
+                format!("a row of table {} is damaged", to.table.name),
+            )
         })
     }
 }

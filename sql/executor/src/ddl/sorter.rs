@@ -15,7 +15,7 @@ use core_domain::key::TABLE_KEY_HEADER;
 use sql_base::cpu::release_worker;
 use sql_base::memory::{self, Kept};
 use sql_base::spill::{SeekableSpill, may_spill_by_choice};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
@@ -218,7 +218,8 @@ impl Merge {
 }
 
 fn unreadable(error: io::Error) -> SqlError {
-    SqlError::new("58030", "could not read a temporary file").with_detail(error.to_string())
+    SqlError::new(sqlstate::IO_ERROR, "could not read a temporary file")
+        .with_detail(error.to_string())
 }
 
 impl Ord for Head {

@@ -6,7 +6,7 @@ use super::ExecContext;
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Oid, Rights, TableDescriptor, privileges};
 use settings::{Delegate, Restriction, restricted};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 impl ExecContext {
@@ -140,7 +140,7 @@ impl ExecContext {
                 "trigger \"{trigger}\" on \"{table}\" comes from role \"{author}\", and cannot run as role \"{role}\" in the background"
             );
             let hint = "Let the table's owner create the trigger and its function, and revoke TRIGGER from the first role. Or have a superuser set trusted_owner for that role.";
-            return Err(SqlError::new("42501", message).with_hint(hint));
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_hint(hint));
         }
         // An unrelated author must not lend its own privileges, so its trigger keeps PostgreSQL's role.
         let rights = Rights::of(role, self.database, catalog);

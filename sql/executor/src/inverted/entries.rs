@@ -10,7 +10,7 @@ use core_domain::{Key, Span, TxnId, Value};
 use datum::{Datum, RangeSet, memcmp};
 use expr::EvalContext;
 use plan::access::inverted::{Interval, TermKeys, fingerprint, terms_of};
-use sql_error::SqlResult;
+use sql_error::{SqlResult, sqlstate};
 
 /// Key numbers that no index has: for the entries of exclusion constraints, and for their locks, which hold no values.
 const EXCLUSION_ENTRIES: u8 = 255;
@@ -71,7 +71,7 @@ impl IndexCode {
             let message = format!(
                 "empty WITHOUT OVERLAPS value found in column \"{column}\" in relation \"{table}\""
             );
-            return Err(sql_error::SqlError::new("23514", message));
+            return Err(sql_error::SqlError::new(sqlstate::CHECK_VIOLATION, message));
         }
         let mut entries = Vec::new();
         for (at, (value, class)) in values.iter().zip(self.index.kind.term_classes()).enumerate() {

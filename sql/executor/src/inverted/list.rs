@@ -10,7 +10,7 @@ use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span};
 use plan::access::inverted::row_suffix;
 use plan::access::spans;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 const FIRST_PAGE_ENTRIES: usize = 32;
 const PAGE_ENTRIES_MAX: usize = 8192;
@@ -215,8 +215,12 @@ pub async fn rows_in(
         counts.keys += page.rows.len() as u64;
         kept.bytes(page.rows.bytes())?;
         for (entry, _) in page.rows.iter() {
-            let damaged =
-                || SqlError::new("XX002", format!("index entry {} is damaged", Key::from(entry)));
+            let damaged = || {
+                SqlError::new(
+                    sqlstate::INDEX_CORRUPTED,
+                    format!("index entry {} is damaged", Key::from(entry)),
+                )
+            };
             found.push(row_suffix(entry).ok_or_else(damaged)?, &[]);
         }
         done += page.finished;

@@ -13,7 +13,7 @@ use plan::optimize::Executor;
 use plan::physical::{self, Node};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_error::SqlResult;
+use sql_error::{SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub(super) struct Aggregate {
@@ -98,7 +98,9 @@ impl Aggregate {
         }
         match held.rows.iter().try_for_each(|row| self.groups.add(row, context)) {
             // Computed keys may be much wider than the rows.
-            Err(error) if error.sqlstate == "53200" && self.groups.is_repeatable() => {
+            Err(error)
+                if error.sqlstate == sqlstate::OUT_OF_MEMORY && self.groups.is_repeatable() =>
+            {
                 self.groups = Groups::new(&self.groups.plan);
                 self.hand_over(held.rows, context);
                 return Ok(Vec::new());

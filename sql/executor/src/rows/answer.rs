@@ -9,7 +9,7 @@ use plan::ApplyKind;
 use plan::physical::Apply;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// ANY and ALL over fewer rows compare them one by one.
 const HASHED_ROWS_MIN: usize = 8;
@@ -114,7 +114,7 @@ impl Answer {
             (_, [only]) => row.extend_from_slice(only),
             (_, _) => {
                 let message = "more than one row returned by a subquery used as an expression";
-                return Err(SqlError::new("21000", message));
+                return Err(SqlError::new(sqlstate::CARDINALITY_VIOLATION, message));
             }
         }
         Ok(())
@@ -157,10 +157,10 @@ fn array_of(items: Vec<Datum>, ty: &ColumnType, eval: &EvalContext<'_>) -> SqlRe
     }
     let slice = |item: Datum| match &item {
         Datum::Array(array) if array.is_empty() => {
-            Err(SqlError::new("2202E", "cannot accumulate empty arrays"))
+            Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"))
         }
         Datum::Array(_) => Ok(Expr::Const(item, ty.clone())),
-        _ => Err(SqlError::new("22004", "cannot accumulate null arrays")),
+        _ => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays")),
     };
     let elements = items.into_iter().map(slice).collect::<SqlResult<_>>()?;
     Ok(Expr::Array { elements, ty: ty.clone() }.eval(&[], eval)?)

@@ -3,7 +3,7 @@
 use datum::{Datum, SqlType, memcmp};
 use expr::{EvalContext, Expr};
 use plan::SortKey;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Ordering;
 
 pub(super) type KeyMap<V> = core_domain::hash::HashMap<Vec<u8>, V>;
@@ -120,7 +120,7 @@ pub fn sort_key(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) -> SqlResult<()>
 
 fn no_order(ty: &SqlType) -> SqlError {
     SqlError::new(
-        "42883",
+        sqlstate::UNDEFINED_FUNCTION,
         format!("could not identify an ordering operator for type {}", ty.name()),
     )
 }

@@ -17,7 +17,7 @@ use expr::EvalContext;
 use sql_base::Row;
 use sql_base::memory::{self, Kept, row_bytes};
 use sql_base::spill::{SeekableSpill, may_spill_by_choice};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::io::{self, Write};
 
 /// A list grows in memory while the statements of the node hold less than this share of `query_memory`. The rest is left
@@ -209,7 +209,8 @@ impl PageFile {
         let mut rest = encoded.as_slice();
         let rows: Option<Vec<Row>> =
             (start.row..end.row).map(|_| self.types.decode(&mut rest)).collect();
-        let rows = rows.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?;
+        let rows =
+            rows.ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "a spill file is damaged"))?;
         let bytes = rows.iter().map(|row| row_bytes(row)).sum();
         Ok(Page { first_row: start.row, rows, bytes })
     }

@@ -4,7 +4,7 @@ use datum::datetime::{
     date_to_timestamp, timestamp_add, timestamp_sub, timestamptz_add, timestamptz_sub,
 };
 use datum::{Datum, Numeric, TimeZone};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Ordering;
 
 /// The value at which a frame starts or ends. It may lie outside the key's type.
@@ -37,7 +37,7 @@ impl Edge {
         };
         if !is_valid {
             return Err(SqlError::new(
-                "22013",
+                sqlstate::INVALID_PRECEDING_OR_FOLLOWING_SIZE,
                 "invalid preceding or following size in window function",
             ));
         }

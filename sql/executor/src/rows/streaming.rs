@@ -9,7 +9,7 @@ use expr::Expr;
 use plan::physical::{self, Node};
 use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub(super) struct Filter {
@@ -209,8 +209,8 @@ pub fn counts(
         count.map_err(|_| SqlError::new(sqlstate, format!("{clause} must not be negative")))
     };
     Ok((
-        count(offset, "OFFSET", "2201X")?.unwrap_or(0),
-        count(limit, "LIMIT", "2201W")?.unwrap_or(ALL),
+        count(offset, "OFFSET", sqlstate::INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE)?.unwrap_or(0),
+        count(limit, "LIMIT", sqlstate::INVALID_ROW_COUNT_IN_LIMIT_CLAUSE)?.unwrap_or(ALL),
     ))
 }
 
@@ -299,10 +299,18 @@ impl Sample {
             |expr: &Expr| expr.eval(&[], &context.eval.borrow()).map(|value| value.as_f64());
         let percent = number(&self.sample.percent)?
             .filter(|percent| (0.0..=100.0).contains(percent))
-            .ok_or_else(|| SqlError::new("2202H", "sample percentage must be between 0 and 100"))?;
+            .ok_or_else(|| {
+                SqlError::new(
+                    sqlstate::INVALID_TABLESAMPLE_ARGUMENT,
+                    "sample percentage must be between 0 and 100",
+                )
+            })?;
         let Some(seed) = &self.sample.seed else { return Ok((percent, rand::random())) };
         let seed = number(seed)?.ok_or_else(|| {
-            SqlError::new("2202G", "TABLESAMPLE REPEATABLE parameter cannot be null")
+            SqlError::new(
+                sqlstate::INVALID_TABLESAMPLE_REPEAT,
+                "TABLESAMPLE REPEATABLE parameter cannot be null",
+            )
         })?;
         Ok((percent, seed.to_bits()))
     }

@@ -14,7 +14,7 @@ use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Frame as Rows, WindowInput};
 use plan::{FrameBound, WindowCall};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::FrameMode;
 
 /// The peer groups of one partition.
@@ -134,11 +134,14 @@ impl Bound {
         let offset = expr.eval(&[], eval)?;
         let which = if is_start { "starting" } else { "ending" };
         if offset.is_null() {
-            return Err(SqlError::new("22013", format!("frame {which} offset must not be null")));
+            return Err(SqlError::new(
+                sqlstate::INVALID_PRECEDING_OR_FOLLOWING_SIZE,
+                format!("frame {which} offset must not be null"),
+            ));
         }
         if offset.as_i64().is_some_and(|offset| offset < 0) {
             let message = format!("frame {which} offset must not be negative");
-            return Err(SqlError::new("22013", message));
+            return Err(SqlError::new(sqlstate::INVALID_PRECEDING_OR_FOLLOWING_SIZE, message));
         }
         Ok(Self { is_start, offset, group: 0 })
     }
@@ -192,7 +195,7 @@ impl Bound {
         let [key] = call.order.as_slice() else {
             let message =
                 "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column";
-            return Err(SqlError::new("42P20", message));
+            return Err(SqlError::new(sqlstate::WINDOWING_ERROR, message));
         };
         let (is_start, count) = (self.is_start, groups.groups.len());
         let here = groups.key(input.peer_group, eval)?;

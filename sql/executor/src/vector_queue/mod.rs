@@ -19,7 +19,7 @@ use core_domain::{
     Changes, Key, KvTransaction, RangeVersion, ReadAt, ScanOptions, Span, Timestamp, TxnId,
 };
 use parking_lot::Mutex;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ pub(crate) fn member_of(row: &Key) -> SqlResult<&[u8]> {
     match RowKeys::suffix(row) {
         member if member.len() <= MEMBER_BYTES_MAX => Ok(member),
         member => Err(SqlError::new(
-            "54000",
+            sqlstate::PROGRAM_LIMIT_EXCEEDED,
             format!(
                 "primary key size {} exceeds maximum {MEMBER_BYTES_MAX} for a vector index",
                 member.len()

@@ -17,7 +17,7 @@ use datum::Datum;
 use plan::{MergeAction, MergeOp, SourceRows, WritePlan};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -121,10 +121,11 @@ impl<'a> Merge<'a, '_> {
         self.kept.bytes(3 * size_of::<Key>() + key.len())?;
         let is_written = self.modifier.ctx.unseen.as_ref().is_some_and(|with| with.wrote(&key));
         if is_written || self.matched.insert(key.clone(), joined).is_some() {
-            return Err(SqlError::new("21000", "MERGE command cannot affect row a second time")
-                .with_hint(
-                    "Ensure that not more than one source row matches any one target row.",
-                ));
+            return Err(SqlError::new(
+                sqlstate::CARDINALITY_VIOLATION,
+                "MERGE command cannot affect row a second time",
+            )
+            .with_hint("Ensure that not more than one source row matches any one target row."));
         }
         Ok(key)
     }

@@ -17,13 +17,13 @@ use futures::future::BoxFuture;
 use pgstream::pgoutput::{Field, Relation, Tuple};
 use plan::CopyFrom;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
 
 /// The SQLSTATE of an update or a deletion whose row is not there.
-pub const MISSING_ROW: &str = "P0002";
+pub const MISSING_ROW: &str = sqlstate::NO_DATA_FOUND;
 
 /// A subscribed table, which the transaction holds.
 pub struct Destination {
@@ -123,7 +123,7 @@ impl Destination {
         for change in batch {
             if change.new.contains(&Field::Unchanged) {
                 return Err(SqlError::new(
-                    "55000",
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     "the publisher has not sent a large value of a new row",
                 )
                 .with_hint("A table with a row filter needs REPLICA IDENTITY FULL for that."));
@@ -297,7 +297,7 @@ impl Destination {
             || self.identity.iter().any(|at| fields.get(*at) == Some(&Field::Unchanged))
         {
             return Err(SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "the publisher has not sent the replica identity of a row",
             ));
         }
@@ -318,7 +318,7 @@ impl Destination {
         Ok(match fields.get(at) {
             None => {
                 return Err(SqlError::new(
-                    "08P01",
+                    sqlstate::PROTOCOL_VIOLATION,
                     "the publisher has sent a row with too few columns",
                 ));
             }

@@ -3,7 +3,7 @@
 use crate::error::{EvalResult, Result};
 use crate::limits::push_json_string;
 use datum::{ArrayValue, Datum, Hstore};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// With `is_loose`, values that look like numbers or Booleans lose their quotes.
 pub fn to_json(map: &Hstore, is_loose: bool) -> Result<String> {
@@ -46,5 +46,5 @@ pub fn from_datums<'a>(pairs: impl Iterator<Item = (&'a Datum, Option<&'a Datum>
 }
 
 pub fn subscript_error(message: &str) -> SqlError {
-    SqlError::new("2202E", message)
+    SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message)
 }

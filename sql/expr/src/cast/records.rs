@@ -5,7 +5,7 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
 use crate::tree::BoundCast;
 use datum::{ArrayValue, ColumnType, Datum, RecordValue, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 /// Gives a row, or the rows in an array, the definition `to` of their own composite type. Dropped
@@ -37,8 +37,11 @@ pub fn redefine(value: &Datum, to: &SqlType, ctx: &EvalContext<'_>) -> EvalResul
         }
         let cast = BoundCast::find(from, to, CoercionContext::Assignment).ok_or_else(|| {
             let name = &wanted.names[index];
-            SqlError::new("42804", format!("attribute \"{name}\" has wrong type"))
-                .with_detail(format!("The value has type {from}, but the query expects {to}."))
+            SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                format!("attribute \"{name}\" has wrong type"),
+            )
+            .with_detail(format!("The value has type {from}, but the query expects {to}."))
         })?;
         cast.apply(row.fields[at].clone(), ctx)
     };
@@ -57,7 +60,8 @@ pub(crate) fn convert_record(
         return Ok(Datum::named_record(record.names.clone(), record.types.clone(), fields));
     };
     let refusal = |detail: String| {
-        SqlError::new("42846", format!("cannot cast type record to {to}")).with_detail(detail)
+        SqlError::new(sqlstate::CANNOT_COERCE, format!("cannot cast type record to {to}"))
+            .with_detail(detail)
     };
     if record.fields.len() != composite.fields.len() {
         let how = if record.fields.len() < composite.fields.len() { "few" } else { "many" };

@@ -3,7 +3,7 @@
 use super::CoercionContext;
 use crate::error::{EvalResult, Result};
 use datum::{ArrayValue, Datum, SqlType, Vector, VectorType};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// For two different types, of which one is a vector.
 pub(super) fn cast_context(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
@@ -22,14 +22,14 @@ pub(super) fn cast_context(from: &SqlType, to: &SqlType) -> Option<CoercionConte
 
 pub(super) fn from_array(array: &ArrayValue, ty: VectorType) -> EvalResult {
     if array.dims.len() > 1 {
-        return Err(SqlError::new("22000", "array must be 1-D"));
+        return Err(SqlError::new(sqlstate::DATA_EXCEPTION, "array must be 1-D"));
     }
     let element = |item: &Datum| match item {
         Datum::Int4(number) => Ok(*number as f32),
         Datum::Float4(number) => Ok(*number),
         Datum::Float8(number) => Ok(*number as f32),
         Datum::Numeric(number) => Ok(number.to_f32()?),
-        _ => Err(SqlError::new("22004", "array must not contain nulls")),
+        _ => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls")),
     };
     Ok(Vector::new(ty, array.items.iter().map(element).collect::<Result<_>>()?)?.into())
 }

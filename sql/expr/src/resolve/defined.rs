@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::registry;
 use crate::tree::{ArgPattern, Expr, FunctionDef};
 use datum::SqlType;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The OIDs of the source and the target type of an implicit cast.
 pub type ImplicitCast = (u32, u32);
@@ -54,7 +54,7 @@ impl Resolver<'_> {
             Choice::Ambiguous => {
                 let mut words: Vec<String> = types.iter().map(SqlType::name).collect();
                 words.insert(types.len().saturating_sub(1), symbol.to_owned());
-                Err(SqlError::new("42725", format!("operator is not unique: {}", words.join(" ")))
+                Err(SqlError::new(sqlstate::AMBIGUOUS_FUNCTION, format!("operator is not unique: {}", words.join(" ")))
                     .with_hint("Could not choose a best candidate operator. You might need to add explicit type casts."))
             }
         }

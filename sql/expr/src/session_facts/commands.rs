@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use datum::Lsn;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The state of sequences, by OID. See also [`nextval`](super::SessionFacts::nextval).
 pub trait SequenceAccess {
@@ -15,7 +15,10 @@ pub trait SequenceAccess {
     }
 
     fn lastval(&self) -> Result<i64> {
-        Err(SqlError::new("55000", "lastval is not yet defined in this session"))
+        Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "lastval is not yet defined in this session",
+        ))
     }
 
     /// `last_value` and `is_called` of a sequence.

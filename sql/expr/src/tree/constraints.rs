@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::tree::Expr;
 use datum::Datum;
 use datum::keywords::quote_identifier;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum TypeConstraints {
@@ -63,14 +63,14 @@ impl DomainRules {
     fn check(&self, domain: &str, value: &Datum, ctx: &EvalContext<'_>) -> Result<()> {
         if self.not_null && value.is_null() {
             let message = format!("domain {} does not allow null values", quote_identifier(domain));
-            return Err(SqlError::new("23502", message));
+            return Err(SqlError::new(sqlstate::NOT_NULL_VIOLATION, message));
         }
         for (name, check) in &self.checks {
             if check.eval(std::slice::from_ref(value), ctx)?.as_bool() == Some(false) {
                 let domain = quote_identifier(domain);
                 let message =
                     format!("value for domain {domain} violates check constraint \"{name}\"");
-                return Err(SqlError::new("23514", message));
+                return Err(SqlError::new(sqlstate::CHECK_VIOLATION, message));
             }
         }
         Ok(())

@@ -5,7 +5,7 @@ use crate::extensions::vectors::combine;
 use datum::{Datum, SqlType, Vector, VectorType};
 use expr::registry::Registry;
 use expr::{Accumulator, EvalContext, EvalResult, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     for signature in ["sum(vector) vector", "sum(halfvec) halfvec"] {
@@ -69,7 +69,7 @@ impl Average {
             self.sums = sums.collect();
         } else if count > 0 && sums.len() != self.sums.len() {
             return Err(SqlError::new(
-                "22000",
+                sqlstate::DATA_EXCEPTION,
                 format!("expected {} dimensions, not {}", self.sums.len(), sums.len()),
             ));
         } else {

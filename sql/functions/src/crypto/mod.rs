@@ -15,7 +15,7 @@ use hmac::{EagerHash, Hmac, KeyInit as _, Mac as _};
 use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
@@ -44,7 +44,10 @@ pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Volatile);
     r.strict("gen_random_bytes(int4) bytea", |args, _| {
         let Ok(count @ 1..=RANDOM_BYTES_MAX) = usize::try_from(int4(args, 0)?) else {
-            return Err(SqlError::new("39000", "Length not in range"));
+            return Err(SqlError::new(
+                sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION,
+                "Length not in range",
+            ));
         };
         let mut random = vec![0; count];
         rand::fill(&mut random[..]);

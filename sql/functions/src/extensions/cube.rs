@@ -5,7 +5,7 @@ use crate::geometry::point;
 use datum::{Cube, Datum};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::f64::consts::PI;
 
 /// For distances between points of longitude and latitude.
@@ -49,7 +49,10 @@ fn register_constructors(r: &mut Registry) {
         r.strict(signature, |args, _| {
             let (first, second) = (elements(args, 0)?, elements(args, args.len() - 1)?);
             if first.len() != second.len() {
-                return Err(SqlError::new("2202E", "UR and LL arrays must be of same length"));
+                return Err(SqlError::new(
+                    sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                    "UR and LL arrays must be of same length",
+                ));
             }
             of(first.iter().zip(second).filter_map(|(a, b)| a.as_f64().zip(b.as_f64())))
         });
@@ -58,7 +61,8 @@ fn register_constructors(r: &mut Registry) {
         let extents = cube(args, 0)?.extents();
         let picked = |at: &Datum| extents.get(usize::try_from(at.as_i64()? - 1).ok()?).copied();
         let picked: Option<Vec<_>> = elements(args, 1)?.iter().map(picked).collect();
-        of(picked.ok_or_else(|| SqlError::new("2202E", "Index out of bounds"))?)
+        of(picked
+            .ok_or_else(|| SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "Index out of bounds"))?)
     });
     r.strict("cube_union(cube, cube) cube", |args, _| {
         of(paired(args)?.map(|(a, b)| (a.0.min(b.0), a.1.max(b.1))))
@@ -89,15 +93,21 @@ fn register_measures(r: &mut Registry) {
         let (extents, at) = (cube(args, 0)?.extents(), int4(args, 1)?);
         let mut all = extents.iter().map(|own| own.0).chain(extents.iter().map(|own| own.1));
         let found = usize::try_from(i64::from(at) - 1).ok().and_then(|at| all.nth(at));
-        found
-            .map(Datum::from)
-            .ok_or_else(|| SqlError::new("2202E", format!("cube index {at} is out of bounds")))
+        found.map(Datum::from).ok_or_else(|| {
+            SqlError::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                format!("cube index {at} is out of bounds"),
+            )
+        })
     });
     // The lower and the upper bound of each dimension in turn. A negative index gives the negative.
     r.operator("cube ~> int4 float8", |args, _| {
         let index = int4(args, 1)?;
         let Some(at) = (index.unsigned_abs() as usize).checked_sub(1) else {
-            return Err(SqlError::new("2202E", "zero cube index is not defined"));
+            return Err(SqlError::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "zero cube index is not defined",
+            ));
         };
         let value = <[f64; 2]>::from(cube(args, 0)?.bounds(at / 2))[at % 2];
         Ok((if index < 0 { -value } else { value }).into())
@@ -143,7 +153,10 @@ fn extent(args: &[Datum]) -> Result<(f64, f64)> {
 fn elements(args: &[Datum], index: usize) -> Result<&[Datum]> {
     let items = &array(args, index)?.items;
     match items.contains(&Datum::Null) {
-        true => Err(SqlError::new("2202E", "cannot work with arrays containing NULLs")),
+        true => Err(SqlError::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "cannot work with arrays containing NULLs",
+        )),
         false => Ok(items),
     }
 }

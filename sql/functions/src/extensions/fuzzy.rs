@@ -5,7 +5,7 @@ use datum::Datum;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
 use metering::Metered;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Of the arguments of `levenshtein` and `metaphone`.
 const CHARS_MAX: usize = 255;
@@ -32,7 +32,10 @@ pub(crate) fn register(r: &mut Registry) {
         match length {
             _ if word.is_empty() => Ok("".into()),
             _ if word.len() > CHARS_MAX || length > CHARS_MAX as i32 => Err(too_long("metaphone")),
-            ..=0 => Err(SqlError::new("2200F", "output cannot be empty string")),
+            ..=0 => Err(SqlError::new(
+                sqlstate::ZERO_LENGTH_CHARACTER_STRING,
+                "output cannot be empty string",
+            )),
             _ => Ok(metaphone(word, length as usize).into()),
         }
     });

@@ -7,7 +7,7 @@ use expr::cast::{output_text, parse_input};
 use expr::limits::{check_bytes, check_items};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -82,7 +82,10 @@ fn edits(r: &mut Registry) {
     // What `SET map[key] = value` computes.
     r.lenient("hstore_assign(hstore, text, text) hstore", |args, _| {
         let key = args[1].as_str().ok_or_else(|| {
-            SqlError::new("22004", "hstore subscript in assignment must not be null")
+            SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "hstore subscript in assignment must not be null",
+            )
         })?;
         let old = (!args[0].is_null()).then(|| hstore(args, 0)).transpose()?;
         Ok(map_of(

@@ -8,7 +8,7 @@ use datum::{Datum, SqlType};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -59,7 +59,9 @@ fn integers(args: &[Datum], index: usize) -> Result<Vec<i32>> {
     let items = args[index].as_array().map_or(&args[index..=index], |array| &array.items);
     let integer = |item: &Datum| match item {
         Datum::Int4(value) => Ok(*value),
-        Datum::Null => Err(SqlError::new("22004", "array must not contain nulls")),
+        Datum::Null => {
+            Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls"))
+        }
         _ => mismatch(args),
     };
     items.iter().map(integer).collect()

@@ -7,7 +7,7 @@ use datum::{Datum, SqlType};
 use expr::registry::Registry;
 use expr::work::STEP;
 use expr::{EvalContext, EvalResult, Invocation, Kernel, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     let tests: [(&str, &str, &str, Kernel); 5] = [
@@ -78,7 +78,10 @@ fn check_work(path_bytes: usize, pattern_bytes: usize, ctx: &EvalContext<'_>) ->
     const WORK_MAX: usize = 1 << 26;
     match path_bytes * pattern_bytes {
         work @ ..WORK_MAX => ctx.charge(work + STEP),
-        _ => Err(SqlError::new("54001", "the pattern is too complex for a path of this length")),
+        _ => Err(SqlError::new(
+            sqlstate::STATEMENT_TOO_COMPLEX,
+            "the pattern is too complex for a path of this length",
+        )),
     }
 }
 
@@ -87,10 +90,10 @@ fn each(value: &Datum) -> Result<&[Datum]> {
     match value.as_array() {
         None => Ok(std::slice::from_ref(value)),
         Some(array) if array.dims.len() > 1 => {
-            Err(SqlError::new("2202E", "array must be one-dimensional"))
+            Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array must be one-dimensional"))
         }
         Some(array) if array.items.contains(&Datum::Null) => {
-            Err(SqlError::new("22004", "array must not contain nulls"))
+            Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "array must not contain nulls"))
         }
         Some(array) => Ok(&array.items),
     }

@@ -5,7 +5,7 @@ use crate::operators::compare;
 use datum::{BitString, Datum, Vector};
 use expr::registry::Registry;
 use expr::{EvalResult, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Signatures are static, so those of each type are put together at compile time.
 macro_rules! register_common {
@@ -88,15 +88,19 @@ pub(crate) fn combine(
 ) -> Result<Vector> {
     a.check_pair(b)?;
     let values = a.values().iter().zip(b.values()).map(|(a, b)| operation(*a, *b));
-    Vector::new(a.ty(), values.collect())
-        .map_err(|_| SqlError::new("22003", "value out of range: overflow"))
+    Vector::new(a.ty(), values.collect()).map_err(|_| {
+        SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
+    })
 }
 
 fn multiply(a: &Vector, b: &Vector) -> EvalResult {
     let product = combine(a, b, |a, b| a * b)?;
     let mut elements = product.values().iter().zip(a.values().iter().zip(b.values()));
     if elements.any(|(product, (a, b))| *product == 0.0 && *a != 0.0 && *b != 0.0) {
-        return Err(SqlError::new("22003", "value out of range: underflow"));
+        return Err(SqlError::new(
+            sqlstate::NUMERIC_VALUE_OUT_OF_RANGE,
+            "value out of range: underflow",
+        ));
     }
     Ok(product.into())
 }
@@ -125,7 +129,7 @@ fn count_bits(args: &[Datum], operation: impl Fn(u8, u8) -> u8) -> Result<f64> {
     let (a, b) = (bits(args, 0)?, bits(args, 1)?);
     if a.len() != b.len() {
         return Err(SqlError::new(
-            "22000",
+            sqlstate::DATA_EXCEPTION,
             format!("different bit lengths {} and {}", a.len(), b.len()),
         ));
     }

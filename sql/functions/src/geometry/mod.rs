@@ -18,7 +18,7 @@ use datum::figure::Point;
 use datum::{Datum, Figure};
 use expr::registry::Registry;
 use expr::{EvalResult, Kernel, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     conversions::register(r);
@@ -72,7 +72,9 @@ fn checked(result: impl Into<Datum>, args: &[Datum]) -> EvalResult {
     let result = result.into();
     match is_finite(&result) || !args.iter().all(is_finite) {
         true => Ok(result),
-        false => Err(SqlError::new("22003", "value out of range: overflow")),
+        false => {
+            Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow"))
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::rows::one_column;
 use datum::{Datum, Jsonb};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     r.operator("jsonb @? jsonpath bool", exists);
@@ -66,6 +66,9 @@ fn matches(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         [Jsonb::Bool(truth)] => Ok(truth.into()),
         [Jsonb::Null] => Ok(Datum::Null),
         _ if query.is_silent => Ok(Datum::Null),
-        _ => Err(SqlError::new("22038", "single boolean result is expected")),
+        _ => Err(SqlError::new(
+            sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED,
+            "single boolean result is expected",
+        )),
     }
 }

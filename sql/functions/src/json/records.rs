@@ -12,7 +12,7 @@ use expr::cast::parse_input;
 use expr::registry::Registry;
 use expr::{BoundFunction, EvalResult, Invocation, Result, Volatility};
 use metering::Metered;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -291,16 +291,20 @@ impl Field<'_> {
                 let message = format!(
                     "number of array dimensions exceeds the maximum allowed ({DIMENSIONS_MAX})"
                 );
-                return Err(SqlError::new("54000", message));
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             let expected = || {
-                SqlError::new("22P02", "expected JSON array")
+                SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array")
                     .with_hint(format!("See the value of key \"{}\".", self.name))
             };
             let rows = level.iter().map(|part| part.elements()?.ok_or_else(expected));
             let rows = rows.collect::<Result<Vec<_>>>()?;
             if rows.iter().any(|row| row.len() != rows[0].len()) {
-                return Err(SqlError::new("22P02", "malformed JSON array").with_detail(
+                return Err(SqlError::new(
+                    sqlstate::INVALID_TEXT_REPRESENTATION,
+                    "malformed JSON array",
+                )
+                .with_detail(
                     "Multidimensional arrays must have sub-arrays with matching dimensions.",
                 ));
             }

@@ -5,6 +5,7 @@ use datum::Jsonb;
 use datum::jsonpath::{LEVEL_LAST, Method, Node, Step};
 use expr::work::STEP;
 use metering::Metered;
+use sql_error::sqlstate;
 
 impl<'a> Evaluator<'_, 'a> {
     /// Applies the steps to an item, and collects what the last one yields.
@@ -98,7 +99,10 @@ impl<'a> Evaluator<'_, 'a> {
             let from = self.index(from, scope)?;
             let to = to.as_ref().map_or(Ok(from), |to| self.index(to, scope))?;
             if !scope.ignores_missing && (from < 0 || from > to || to > last_index) {
-                return Err(data_error("22033", "jsonpath array subscript is out of bounds"));
+                return Err(data_error(
+                    sqlstate::INVALID_SQL_JSON_SUBSCRIPT,
+                    "jsonpath array subscript is out of bounds",
+                ));
             }
             for at in (from.max(0)..=to.min(last_index)).filter_map(|at| at.try_into().ok()) {
                 self.query.call.ctx.charge(STEP)?;
@@ -110,8 +114,12 @@ impl<'a> Evaluator<'_, 'a> {
     }
 
     fn index(&mut self, node: &'a Node, scope: Scope<'_, 'a>) -> Outcome<i64> {
-        let invalid =
-            |what: &str| data_error("22033", format!("jsonpath array subscript is {what}"));
+        let invalid = |what: &str| {
+            data_error(
+                sqlstate::INVALID_SQL_JSON_SUBSCRIPT,
+                format!("jsonpath array subscript is {what}"),
+            )
+        };
         let mut found = Found::default();
         self.node(node, scope, &mut found)?;
         let number =
@@ -160,13 +168,22 @@ fn unwraps_arrays(step: &Step) -> bool {
 fn missing(step: &Step, is_object: bool) -> super::Stop {
     let (sqlstate, accessor, needed) = match step {
         Step::Key(key) if is_object => {
-            return data_error("2203A", format!("JSON object does not contain key \"{key}\""));
+            return data_error(
+                sqlstate::SQL_JSON_MEMBER_NOT_FOUND,
+                format!("JSON object does not contain key \"{key}\""),
+            );
         }
-        Step::Method(method) => return methods::not_applicable("22039", method.text(), "an array"),
-        Step::Key(_) => ("2203A", "member", "object"),
-        Step::AnyKey => ("2203C", "wildcard member", "object"),
-        Step::AnyElement => ("22039", "wildcard array", "array"),
-        _ => ("22039", "array", "array"),
+        Step::Method(method) => {
+            return methods::not_applicable(
+                sqlstate::SQL_JSON_ARRAY_NOT_FOUND,
+                method.text(),
+                "an array",
+            );
+        }
+        Step::Key(_) => (sqlstate::SQL_JSON_MEMBER_NOT_FOUND, "member", "object"),
+        Step::AnyKey => (sqlstate::SQL_JSON_OBJECT_NOT_FOUND, "wildcard member", "object"),
+        Step::AnyElement => (sqlstate::SQL_JSON_ARRAY_NOT_FOUND, "wildcard array", "array"),
+        _ => (sqlstate::SQL_JSON_ARRAY_NOT_FOUND, "array", "array"),
     };
     data_error(sqlstate, format!("jsonpath {accessor} accessor can only be applied to an {needed}"))
 }

@@ -5,7 +5,7 @@ use super::{Evaluator, Item, Outcome, Stop, data_error, datetime};
 use datum::jsonpath::Conversion;
 use datum::{ColumnType, Datum, Jsonb, Numeric, SqlType};
 use expr::{BoundCast, CoercionContext};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The most fractional digits of a second.
 const PRECISION_MAX: i32 = 6;
@@ -45,7 +45,13 @@ impl<'a> Evaluator<'_, 'a> {
         let value = match item.json() {
             Some(Jsonb::Number(number)) => Datum::Numeric(number.clone()),
             Some(Jsonb::String(text)) => Datum::text(text),
-            _ => return Err(not_applicable("22036", method.text(), "a string or numeric value")),
+            _ => {
+                return Err(not_applicable(
+                    sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
+                    method.text(),
+                    "a string or numeric value",
+                ));
+            }
         };
         self.cast(value, to).ok_or_else(|| invalid(method, &to.ty, item))
     }
@@ -76,7 +82,7 @@ impl<'a> Evaluator<'_, 'a> {
                 let name = method.text();
                 let message =
                     format!("NaN or Infinity is not allowed for jsonpath item method .{name}()");
-                Err(data_error("22036", message))
+                Err(data_error(sqlstate::NON_NUMERIC_SQL_JSON_ITEM, message))
             }
         }
     }
@@ -91,7 +97,7 @@ impl<'a> Evaluator<'_, 'a> {
             }
             _ => {
                 return Err(not_applicable(
-                    "22036",
+                    sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
                     "boolean",
                     "a boolean, string, or numeric value",
                 ));
@@ -105,7 +111,8 @@ impl<'a> Evaluator<'_, 'a> {
             return Ok(datetime::to_json(value, *offset, self.query.call.ctx)?);
         }
         let needed = "a boolean, string, numeric, or datetime value";
-        let text = scalar_text(item).ok_or_else(|| not_applicable("22036", "string", needed))?;
+        let text = scalar_text(item)
+            .ok_or_else(|| not_applicable(sqlstate::NON_NUMERIC_SQL_JSON_ITEM, "string", needed))?;
         Ok(Jsonb::String(text.into()))
     }
 
@@ -118,9 +125,19 @@ impl<'a> Evaluator<'_, 'a> {
     ) -> Outcome<Item<'a>> {
         use SqlType::{Date, Time, Timestamp, Timestamptz, Timetz};
         let (name, ctx) = (method.text(), self.query.call.ctx);
-        let text = item.string().ok_or_else(|| not_applicable("22031", name, "a string"))?;
-        let unrecognized =
-            || data_error("22031", format!("{name} format is not recognized: \"{text}\""));
+        let text = item.string().ok_or_else(|| {
+            not_applicable(
+                sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION,
+                name,
+                "a string",
+            )
+        })?;
+        let unrecognized = || {
+            data_error(
+                sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION,
+                format!("{name} format is not recognized: \"{text}\""),
+            )
+        };
         let (value, written_offset) = datetime::read_iso(text).ok_or_else(unrecognized)?;
         let from = value.natural_type();
         let needs_zone = match (&from, &to) {
@@ -156,7 +173,7 @@ fn scalar_text(item: &Item<'_>) -> Option<String> {
 fn invalid(method: Conversion, to: &SqlType, item: &Item<'_>) -> Stop {
     let (text, name, ty) = (scalar_text(item).unwrap_or_default(), method.text(), to.name());
     data_error(
-        "22036",
+        sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
         format!("argument \"{text}\" of jsonpath item method .{name}() is invalid for type {ty}"),
     )
 }

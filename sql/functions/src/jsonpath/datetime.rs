@@ -7,7 +7,7 @@ use datum::datetime::{self, MICROS_PER_SECOND};
 use datum::{Datum, Jsonb, SqlType};
 use expr::cast::local_to_utc;
 use expr::{EvalContext, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 use std::sync::LazyLock;
 
@@ -28,15 +28,22 @@ static ISO_TEMPLATES: LazyLock<Vec<StandardTemplate>> = LazyLock::new(|| {
 
 impl<'a> Evaluator<'_, 'a> {
     pub(super) fn datetime(&self, item: &Item<'_>, template: Option<&str>) -> Outcome<Item<'a>> {
-        let text = item
-            .string()
-            .ok_or_else(|| methods::not_applicable("22031", "datetime", "a string"))?;
+        let text = item.string().ok_or_else(|| {
+            methods::not_applicable(
+                sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION,
+                "datetime",
+                "a string",
+            )
+        })?;
         self.query.call.ctx.charge(text.len() + template.map_or(0, str::len))?;
         let read = match template {
             Some(template) => StandardTemplate::new(template)?.read(text),
             None => read_with_templates(text).ok_or_else(|| {
-                SqlError::new("22031", format!("datetime format is not recognized: \"{text}\""))
-                    .with_hint("Use a datetime template argument to specify the input data format.")
+                SqlError::new(
+                    sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION,
+                    format!("datetime format is not recognized: \"{text}\""),
+                )
+                .with_hint("Use a datetime template argument to specify the input data format.")
             }),
         };
         read.map(|(value, offset)| Item::Datetime(value, offset)).map_err(Stop::Data)

@@ -4,6 +4,7 @@ use super::{Evaluator, Item, Outcome, Query, Stop, data_error};
 use datum::jsonpath::Method;
 use datum::{Jsonb, Numeric};
 use expr::Result;
+use sql_error::sqlstate;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
@@ -18,7 +19,13 @@ pub(super) struct ObjectIds {
 impl<'a> Evaluator<'_, 'a> {
     pub(super) fn method(&mut self, method: Method, item: &Item<'a>) -> Outcome<Vec<Jsonb>> {
         let number = || {
-            item.number().ok_or_else(|| not_applicable("22036", method.text(), "a numeric value"))
+            item.number().ok_or_else(|| {
+                not_applicable(
+                    sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
+                    method.text(),
+                    "a numeric value",
+                )
+            })
         };
         let result = match method {
             Method::KeyValue => return self.key_values(item),
@@ -34,7 +41,11 @@ impl<'a> Evaluator<'_, 'a> {
 
     fn key_values(&mut self, item: &Item<'a>) -> Outcome<Vec<Jsonb>> {
         let Some(json @ Jsonb::Object(object)) = item.json() else {
-            return Err(not_applicable("2203C", "keyvalue", "an object"));
+            return Err(not_applicable(
+                sqlstate::SQL_JSON_OBJECT_NOT_FOUND,
+                "keyvalue",
+                "an object",
+            ));
         };
         self.query.call.ctx.charge(json.size_bytes())?;
         let id = self.object_ids.of(item, self.query)?;
@@ -91,7 +102,7 @@ fn type_name(item: &Item<'_>) -> String {
 fn double(item: &Item<'_>) -> Outcome<Numeric> {
     let invalid = |kind: &str, fault: &str| {
         let message = format!("{kind} argument of jsonpath item method .double() is {fault}");
-        data_error("22036", message)
+        data_error(sqlstate::NON_NUMERIC_SQL_JSON_ITEM, message)
     };
     match item.json() {
         Some(Jsonb::Number(number)) => match number.to_f64() {
@@ -102,7 +113,11 @@ fn double(item: &Item<'_>) -> Outcome<Numeric> {
             Ok(float) if float.is_finite() => Ok(Numeric::from_f64(float)),
             _ => Err(invalid("string", "not a valid representation of a double precision number")),
         },
-        _ => Err(not_applicable("22036", "double", "a string or numeric value")),
+        _ => Err(not_applicable(
+            sqlstate::NON_NUMERIC_SQL_JSON_ITEM,
+            "double",
+            "a string or numeric value",
+        )),
     }
 }
 

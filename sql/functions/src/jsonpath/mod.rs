@@ -21,7 +21,7 @@ use datum::{Datum, Jsonb, JsonbObject, Numeric};
 use expr::limits::check_bytes;
 use expr::work::STEP;
 use expr::{Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::borrow::Cow;
 
 /// The deepest recursion: each step of a path and each operator takes one level.
@@ -180,7 +180,7 @@ impl<'a> Found<'a> {
         }
         if self.items.len() == ITEMS_MAX {
             let message = format!("a jsonpath yields more than {ITEMS_MAX} items");
-            return Err(SqlError::new("54000", message).into());
+            return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message).into());
         }
         if let Item::Json(Cow::Owned(json)) = &item {
             self.computed_bytes += json.size_bytes();
@@ -221,7 +221,10 @@ impl<'q, 'a> Evaluator<'q, 'a> {
     fn enter<'s>(&self, scope: Scope<'s, 'a>) -> Result<Scope<'s, 'a>> {
         self.query.call.ctx.charge(STEP)?;
         if scope.depth == DEPTH_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "stack depth limit exceeded",
+            ));
         }
         Ok(Scope { depth: scope.depth + 1, ..scope })
     }
@@ -287,7 +290,10 @@ impl<'q, 'a> Evaluator<'q, 'a> {
         }
         let Some(variables) = self.query.variables else { return Ok(Item::owned(Jsonb::Null)) };
         variables.get(name).map(Item::borrowed).ok_or_else(|| {
-            SqlError::new("42704", format!("could not find jsonpath variable \"{name}\""))
+            SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("could not find jsonpath variable \"{name}\""),
+            )
         })
     }
 
@@ -308,7 +314,7 @@ impl<'q, 'a> Evaluator<'q, 'a> {
                     let sign = sign.text();
                     let message =
                         format!("operand of unary jsonpath operator {sign} is not a numeric value");
-                    return Err(data_error("2203B", message));
+                    return Err(data_error(sqlstate::SQL_JSON_NUMBER_NOT_FOUND, message));
                 }
             };
             self.steps(Item::owned(Jsonb::Number(number)), steps, scope, found)?;
@@ -327,7 +333,10 @@ impl<'q, 'a> Evaluator<'q, 'a> {
         let single = |items: &[Item<'_>], side: &str| {
             single_number(items).cloned().ok_or_else(|| {
                 let operand = format!("{side} operand of jsonpath operator {}", operator.text());
-                data_error("22038", format!("{operand} is not a single numeric value"))
+                data_error(
+                    sqlstate::SINGLETON_SQL_JSON_ITEM_REQUIRED,
+                    format!("{operand} is not a single numeric value"),
+                )
             })
         };
         let (left, right) = (single(&left, "left")?, single(&right, "right")?);

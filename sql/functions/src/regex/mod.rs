@@ -27,7 +27,7 @@ use expr::{Ctype, Invocation, Result};
 use look_around::LookAround;
 use regex_automata::Anchored;
 use regex_syntax::hir::Hir;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Range;
@@ -268,7 +268,10 @@ impl Regex {
 }
 
 fn invalid(reason: &str) -> SqlError {
-    SqlError::new("2201B", format!("invalid regular expression: {reason}"))
+    SqlError::new(
+        sqlstate::INVALID_REGULAR_EXPRESSION,
+        format!("invalid regular expression: {reason}"),
+    )
 }
 
 fn too_complex() -> SqlError {

@@ -12,7 +12,7 @@ use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::work::STEP;
 use expr::{EvalContext, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(super) fn register(r: &mut Registry) {
     for ty in ["text", "json", "jsonb"] {
@@ -103,7 +103,10 @@ impl Options {
         let mut rest = list.trim_start_matches(is_separator);
         while !rest.is_empty() {
             let (name, value) = next_option(&mut rest).ok_or_else(|| {
-                SqlError::new("42601", format!("invalid parameter list format: \"{list}\""))
+                SqlError::new(
+                    sqlstate::SYNTAX_ERROR,
+                    format!("invalid parameter list format: \"{list}\""),
+                )
             })?;
             own.set(name, value, ctx)?;
         }

@@ -10,7 +10,7 @@ use datum::{Datum, SqlType};
 use expr::cast::output_text;
 use expr::registry::{Registry, reads_setting};
 use expr::{Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Of the parser `default`.
 const PARSER_OID: u32 = 3722;
@@ -81,5 +81,8 @@ fn check_parser(parser: &Datum, call: &Invocation<'_>) -> Result<()> {
         return Ok(());
     }
     let name = output_text(parser, call.arg_type(0), call.ctx)?;
-    Err(SqlError::new("42704", format!("text search parser \"{name}\" does not exist")))
+    Err(SqlError::new(
+        sqlstate::UNDEFINED_OBJECT,
+        format!("text search parser \"{name}\" does not exist"),
+    ))
 }

@@ -10,7 +10,7 @@ use datum::{ArrayValue, Datum, TsQuery, TsVector};
 use expr::registry::Registry;
 use expr::work::STEP;
 use expr::{EvalContext, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -224,15 +224,21 @@ impl<'a> Ranking<'a> {
 fn weights(given: &ArrayValue) -> Result<[f32; 4]> {
     let mut weights = DEFAULT_WEIGHTS;
     if given.dims.len() != 1 {
-        return Err(SqlError::new("2202E", "array of weight must be one-dimensional"));
+        return Err(SqlError::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            "array of weight must be one-dimensional",
+        ));
     }
     if given.len() < weights.len() {
-        return Err(SqlError::new("2202E", "array of weight is too short"));
+        return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, "array of weight is too short"));
     }
     for (weight, item) in weights.iter_mut().zip(&given.items) {
         match *item {
             Datum::Null => {
-                return Err(SqlError::new("22004", "array of weight must not contain nulls"));
+                return Err(SqlError::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "array of weight must not contain nulls",
+                ));
             }
             Datum::Float4(own) if own > 1.0 => {
                 return Err(SqlError::invalid_parameter("weight out of range"));

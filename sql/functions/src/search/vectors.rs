@@ -6,7 +6,7 @@ use datum::search::{Config, Lexeme, Position, WEIGHT_LETTERS, weight_of};
 use datum::{Datum, SqlType, TsVector};
 use expr::registry::Registry;
 use expr::{EvalContext, EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::{HashMap, HashSet};
 
 /// Of one lexeme in a parsed text; one less than a literal can have.
@@ -49,8 +49,14 @@ pub(super) fn register(r: &mut Registry) {
     });
     r.strict("array_to_tsvector(text[]) tsvector", |args, _| {
         let words = array(args, 0)?.items.iter().map(|item| match item.as_str() {
-            None => Err(SqlError::new("22004", "lexeme array may not contain nulls")),
-            Some("") => Err(SqlError::new("2200F", "lexeme array may not contain empty strings")),
+            None => Err(SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "lexeme array may not contain nulls",
+            )),
+            Some("") => Err(SqlError::new(
+                sqlstate::ZERO_LENGTH_CHARACTER_STRING,
+                "lexeme array may not contain empty strings",
+            )),
             Some(word) => Ok((word, None)),
         });
         vector(words.collect::<Result<Vec<_>>>()?)
@@ -90,7 +96,10 @@ impl VectorBuilder {
             let Some(lexeme) = lexeme else { return Ok(()) };
             metering::reserve(3 * self.lexemes.capacity() * size_of::<(String, Vec<Position>)>());
             if self.lexemes.len() > LEXEMES_MAX {
-                return Err(SqlError::new("54000", "string is too long for tsvector"));
+                return Err(SqlError::new(
+                    sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                    "string is too long for tsvector",
+                ));
             }
             has_lexeme = true;
             let (positions, next) =
@@ -154,7 +163,10 @@ fn weight(value: &Datum) -> Result<u8> {
         Datum::Char(byte) => weight_of(byte.into()).ok_or_else(|| {
             SqlError::invalid_parameter(format!("unrecognized weight: \"{}\"", byte.escape_ascii()))
         }),
-        Datum::Null => Err(SqlError::new("22004", "weight array may not contain nulls")),
+        Datum::Null => Err(SqlError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            "weight array may not contain nulls",
+        )),
         _ => mismatch(std::slice::from_ref(value)),
     }
 }

@@ -9,7 +9,7 @@ use expr::limits::push_json_string;
 use expr::sql_json::ItemType;
 use expr::work::STEP;
 use expr::{EvalContext, EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 
 /// Arguments: ABSENT ON NULL, WITH UNIQUE KEYS, then keys and values in turn.
@@ -23,13 +23,16 @@ pub(super) fn object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
                     "argument {}: key must not be null",
                     at - 1
                 )),
-                _ => SqlError::new("22004", "null value not allowed for object key"),
+                _ => SqlError::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "null value not allowed for object key",
+                ),
             });
         }
         let key = key_text(&args[at], call.arg_type(at), call.ctx)?;
         if has_unique_keys && !keys.insert(key.clone()) {
             let message = format!("duplicate JSON object key value: \"{key}\"");
-            return Err(SqlError::new("22030", message));
+            return Err(SqlError::new(sqlstate::DUPLICATE_JSON_OBJECT_KEY_VALUE, message));
         }
         if skips_nulls && args[at + 1].is_null() {
             continue;
@@ -94,7 +97,10 @@ pub(super) fn is_json(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 pub(super) fn with_unique_keys(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     if has_duplicate_key(text(args, 0)?, call.ctx)? {
-        return Err(SqlError::new("22030", "duplicate JSON object key value"));
+        return Err(SqlError::new(
+            sqlstate::DUPLICATE_JSON_OBJECT_KEY_VALUE,
+            "duplicate JSON object key value",
+        ));
     }
     Ok(args[0].clone())
 }

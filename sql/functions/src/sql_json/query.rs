@@ -15,7 +15,7 @@ use expr::sql_json::path_call::{
     PATH, PathFunction, PathOptions, VARIABLES, Wrapper,
 };
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The values of PASSING. Of equal names the first one counts.
 pub(super) struct Variables<'a> {
@@ -74,7 +74,7 @@ pub(super) fn value(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         Outcome::Found(value) => Ok(value),
         Outcome::Empty => {
             let message = format!("no SQL/JSON item found for specified path{}", own.column("of"));
-            let error = SqlError::new("22035", message);
+            let error = SqlError::new(sqlstate::NO_SQL_JSON_ITEM, message);
             own.fall_back(own.options.on_empty, DEFAULT_ON_EMPTY, error)
         }
         Outcome::Failed(error) => own.fall_back(own.options.on_error, DEFAULT_ON_ERROR, error),
@@ -162,7 +162,7 @@ impl<'a> Evaluation<'a> {
     /// The result of JSON_VALUE.
     fn scalar(&self, items: &[Datum]) -> EvalResult {
         let not_scalar = |sqlstate| self.must_return(sqlstate, "JSON_VALUE", "single scalar item");
-        let [item] = items else { return Err(not_scalar("22034")) };
+        let [item] = items else { return Err(not_scalar(sqlstate::MORE_THAN_ONE_SQL_JSON_ITEM)) };
         let (ctx, wants_json) =
             (self.call.ctx, matches!(self.ty.ty, SqlType::Json | SqlType::Jsonb));
         let Datum::Jsonb(json) = item else {
@@ -173,7 +173,9 @@ impl<'a> Evaluation<'a> {
             };
         };
         match &**json {
-            Jsonb::Array(_) | Jsonb::Object(_) => Err(not_scalar("2203F")),
+            Jsonb::Array(_) | Jsonb::Object(_) => {
+                Err(not_scalar(sqlstate::SQL_JSON_SCALAR_REQUIRED))
+            }
             Jsonb::Null => Ok(Datum::Null),
             Jsonb::String(text) if !wants_json => self.input(text),
             Jsonb::Bool(truth) if !wants_json => self.input(if *truth { "t" } else { "f" }),
@@ -186,7 +188,11 @@ impl<'a> Evaluation<'a> {
         match (self.options.wrapper, items.len()) {
             (Wrapper::Without | Wrapper::Conditional, 1) => self.converted(jsonb(items, 0)?),
             (Wrapper::Without, _) => Err(self
-                .must_return("22034", "JSON_QUERY", "single item when no wrapper is requested")
+                .must_return(
+                    sqlstate::MORE_THAN_ONE_SQL_JSON_ITEM,
+                    "JSON_QUERY",
+                    "single item when no wrapper is requested",
+                )
                 .with_hint("Use the WITH WRAPPER clause to wrap SQL/JSON items into an array.")),
             (Wrapper::Conditional | Wrapper::Unconditional, count) => {
                 let element = |at| jsonb(items, at).map(|json| Jsonb::clone(json));
@@ -205,7 +211,7 @@ impl<'a> Evaluation<'a> {
             _ if *ty == SqlType::Jsonb => Ok(own(json.clone())),
             _ if self.options.omits_quotes || !is_container => self.input(&json_text(json)),
             Jsonb::String(_) | Jsonb::Null if ty.is_array() => {
-                Err(SqlError::new("22P02", "expected JSON array"))
+                Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "expected JSON array"))
             }
             Jsonb::String(_) | Jsonb::Null => {
                 Err(SqlError::invalid_parameter("cannot call populate_composite on a scalar"))

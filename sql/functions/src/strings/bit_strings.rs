@@ -5,7 +5,7 @@ use datum::{BitString, Datum};
 use expr::cast::integer;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     r.operator("bit & bit bit", |args, _| and(args));
@@ -56,7 +56,7 @@ fn bitwise(args: &[Datum], name: &str, operation: fn(u8, u8) -> u8) -> EvalResul
     let (a, b) = (bits(args, 0)?, bits(args, 1)?);
     if a.len() != b.len() {
         let message = format!("cannot {name} bit strings of different sizes");
-        return Err(SqlError::new("22026", message));
+        return Err(SqlError::new(sqlstate::STRING_DATA_LENGTH_MISMATCH, message));
     }
     Ok(a.combine(b, operation).into())
 }
@@ -80,7 +80,10 @@ fn bit_index(args: &[Datum]) -> Result<usize> {
     let (length, at) = (bits(args, 0)?.len(), int4(args, 1)?);
     usize::try_from(at).ok().filter(|at| *at < length).ok_or_else(|| {
         let last = length.cast_signed() - 1;
-        SqlError::new("2202E", format!("bit index {at} out of valid range (0..{last})"))
+        SqlError::new(
+            sqlstate::ARRAY_SUBSCRIPT_ERROR,
+            format!("bit index {at} out of valid range (0..{last})"),
+        )
     })
 }
 
@@ -98,7 +101,7 @@ fn index_of(position: i64) -> usize {
 }
 
 fn negative_length() -> SqlError {
-    SqlError::new("22011", "negative substring length not allowed")
+    SqlError::new(sqlstate::SUBSTRING_ERROR, "negative substring length not allowed")
 }
 
 fn substring(args: &[Datum], _: &Invocation<'_>) -> EvalResult {

@@ -4,7 +4,7 @@ use crate::args::{oid, text};
 use datum::Datum;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, ReplicationCall, Result, SetKernel, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
@@ -74,7 +74,7 @@ fn register_slots(r: &mut Registry) {
     );
     let textual: SetKernel = |_, _| {
         let message = "logical decoding output plugin \"pgoutput\" produces binary output, but the function expects textual data";
-        Err(SqlError::new("0A000", message).with_hint(
+        Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_hint(
             "Use pg_logical_slot_peek_binary_changes() or pg_logical_slot_get_binary_changes().",
         ))
     };
@@ -115,14 +115,18 @@ pub(super) fn value(request: ReplicationCall<'_>, call: &Invocation<'_>) -> Eval
 }
 
 fn changes(consumes: bool, args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
-    let slot =
-        args[0].as_str().ok_or_else(|| SqlError::new("22004", "slot name must not be null"))?;
+    let slot = args[0].as_str().ok_or_else(|| {
+        SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "slot name must not be null")
+    })?;
     let options = args[3..]
         .chunks(2)
         .map(|pair| Some((pair[0].as_str()?.to_owned(), pair.get(1)?.as_str()?.to_owned())));
-    let options = options
-        .collect::<Option<_>>()
-        .ok_or_else(|| SqlError::new("22023", "options must be pairs of a name and a value"))?;
+    let options = options.collect::<Option<_>>().ok_or_else(|| {
+        SqlError::new(
+            sqlstate::INVALID_PARAMETER_VALUE,
+            "options must be pairs of a name and a value",
+        )
+    })?;
     let (upto, count) =
         (args[1].as_lsn().filter(|upto| upto.0 > 0), args[2].as_i64().filter(|count| *count > 0));
     call.ctx.facts.administration().replication(ReplicationCall::Changes {

@@ -12,7 +12,7 @@ use expr::cast::output_text;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::{Accumulator, EvalContext, EvalResult, Invocation, Result, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::fmt::Write as _;
 
 /// Bytes in one line of base64, which then has 72 characters.
@@ -42,7 +42,7 @@ pub(crate) fn register(r: &mut Registry) {
             return Ok(Datum::Null);
         }
         if boolean(args, 1)? && xml::check(text(args, 0)?, true).is_err() {
-            return Err(SqlError::new("2200L", "not an XML document"));
+            return Err(SqlError::new(sqlstate::NOT_AN_XML_DOCUMENT, "not an XML document"));
         }
         Ok(args[0].clone())
     });
@@ -88,11 +88,13 @@ fn instruction(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     };
     let name = xml_name(&args[0])?;
     if name.eq_ignore_ascii_case("xml") {
-        return Err(invalid("42601", "target name cannot be \"xml\""));
+        return Err(invalid(sqlstate::SYNTAX_ERROR, "target name cannot be \"xml\""));
     }
     match args.get(1).and_then(Datum::as_str) {
         None => Ok(format!("<?{name}?>").into()),
-        Some(content) if content.contains("?>") => Err(invalid("2200T", "cannot contain \"?>\"")),
+        Some(content) if content.contains("?>") => {
+            Err(invalid(sqlstate::INVALID_XML_PROCESSING_INSTRUCTION, "cannot contain \"?>\""))
+        }
         Some(content) => Ok(format!("<?{name} {}?>", content.trim_start_matches(' ')).into()),
     }
 }
@@ -143,8 +145,11 @@ fn value_text(value: &Datum, ty: &SqlType, ctx: &EvalContext<'_>) -> Result<Stri
             let text = json_text_of(value, ty, ctx)?;
             if text.ends_with("infinity") {
                 let kind = if matches!(value, Datum::Date(_)) { "date" } else { "timestamp" };
-                return Err(SqlError::new("22008", format!("{kind} out of range"))
-                    .with_detail(format!("XML does not support infinite {kind} values.")));
+                return Err(SqlError::new(
+                    sqlstate::DATETIME_FIELD_OVERFLOW,
+                    format!("{kind} out of range"),
+                )
+                .with_detail(format!("XML does not support infinite {kind} values.")));
             }
             text
         }

@@ -7,7 +7,7 @@ use datum::{Datum, xml};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::{EvalResult, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 pub(crate) fn register(r: &mut Registry) {
     r.strict("xml_is_well_formed_content(text) bool", |args, _| is_well_formed(args, false));
@@ -24,7 +24,7 @@ pub(crate) fn register(r: &mut Registry) {
     });
     r.strict("xmlcomment(text) xml", |args, _| match text(args, 0)? {
         own if own.contains("--") || own.ends_with('-') => {
-            Err(SqlError::new("2200S", "invalid XML comment"))
+            Err(SqlError::new(sqlstate::INVALID_XML_COMMENT, "invalid XML comment"))
         }
         own => Ok(format!("<!--{own}-->").into()),
     });

@@ -11,7 +11,7 @@ use super::queue::{Blocked, TableWait};
 use crate::client::Client;
 use core_domain::{LockWait, TxnId};
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::{HashMap, HashSet};
 use syntax::locks::TableLockMode;
 
@@ -162,7 +162,7 @@ impl LockManager {
             None => "another session".to_owned(),
         };
         let (table, waiter) = (self.describe_table(wait.table), core.pid());
-        SqlError::new("40P01", "deadlock detected")
+        SqlError::new(sqlstate::DEADLOCK_DETECTED, "deadlock detected")
             .with_detail(format!("{table} is held by {holder}, and process {waiter} waits for it."))
     }
 

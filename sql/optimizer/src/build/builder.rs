@@ -9,7 +9,7 @@ use expr::Expr;
 use plan::optimize::{Environment, Executor, Options};
 use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
 use plan::{Access, CteId, Field, Subqueries};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use syntax::Result;
@@ -92,7 +92,10 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         });
     }
     match builder.lost {
-        Some(col) => Err(SqlError::new("XX000", format!("the planner has lost column {col}"))),
+        Some(col) => Err(SqlError::new(
+            sqlstate::INTERNAL_ERROR,
+            format!("the planner has lost column {col}"),
+        )),
         None => Ok(root),
     }
 }

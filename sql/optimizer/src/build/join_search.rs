@@ -22,6 +22,7 @@ use expr::{Comparison, Expr};
 use plan::conditions::reads;
 use plan::keys::key_column;
 use plan::physical::{Estimate, JoinMethod, JoinType, Node, Op, bounded};
+use sql_error::sqlstate;
 use std::collections::HashMap;
 use std::rc::Rc;
 use syntax::Result;
@@ -196,7 +197,10 @@ impl<'j> Search<'j> {
         }
         let all = levels.pop().into_iter().flatten();
         all.min_by(|a, b| self.price(a).total_cmp(&self.price(b))).ok_or_else(|| {
-            sql_error::SqlError::new("XX000", "the planner has found no order of joins")
+            sql_error::SqlError::new(
+                sqlstate::INTERNAL_ERROR,
+                "the planner has found no order of joins",
+            )
         })
     }
 

@@ -8,7 +8,7 @@ use catalog::keys::IndexKeys;
 use core_domain::{Key, Span};
 use datum::{Datum, SqlType};
 use expr::{Comparison, EvalContext, Expr, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::Bound;
 
 const DAY_MICROS: i64 = 86_400_000_000;
@@ -198,7 +198,7 @@ pub fn merge(spans: &mut Vec<Span>) {
 }
 
 fn unencodable(error: SqlError) -> SqlError {
-    SqlError::new("54000", error.to_string())
+    SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, error.to_string())
 }
 
 /// `None` for NULL. The pairs of types are those of `terms::match_of`.

@@ -7,7 +7,7 @@ use crate::ast::{
 };
 use crate::conditions::{Condition, is_sqlstate, sqlstates_named};
 use datum::SqlType;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::Tok;
 
 impl Parser<'_> {
@@ -171,7 +171,11 @@ impl Parser<'_> {
         self.at = start;
         if names.len() == 1 && self.resolve(&names[0]).is_none() {
             return Err(SqlError::new(
-                if self.word() == "execute" { "42804" } else { "42601" },
+                if self.word() == "execute" {
+                    sqlstate::DATATYPE_MISMATCH
+                } else {
+                    sqlstate::SYNTAX_ERROR
+                },
                 "loop variable of loop over rows must be a record variable or list of scalar variables",
             ));
         }

@@ -6,7 +6,7 @@ use super::tokens::syntax;
 use crate::ast::{Action, CursorCall, Direction, Query, Sql, VariableId};
 use datum::SqlType;
 use executor::nested::Nested;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::FetchDirection::{self, Absolute, Backward, First, Forward, Last, Relative};
 use syntax::{Statement, Tok};
 
@@ -18,7 +18,7 @@ pub(crate) fn declare_cursor(
 ) -> SqlResult<Statement> {
     let scroll = scroll.map_or("", |scrolls| if scrolls { "SCROLL " } else { "NO SCROLL " });
     match host.parse(&format!("DECLARE c {scroll}CURSOR FOR {}", query.text)) {
-        Err(error) if error.sqlstate == "42601" => {
+        Err(error) if error.sqlstate == sqlstate::SYNTAX_ERROR => {
             Err(SqlError::unsupported("a cursor for a statement other than SELECT"))
         }
         parsed => Ok(parsed?.remove(0)),
@@ -42,12 +42,15 @@ impl Parser<'_> {
         let name = self.target_name()?;
         let (id, parts) = self.resolve(&name).ok_or_else(|| unknown_variable(&name))?;
         if parts < name.len() || self.word() == "[" {
-            return Err(SqlError::new("42804", "cursor variable must be a simple variable"));
+            return Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                "cursor variable must be a simple variable",
+            ));
         }
         if self.variables[id].ty.ty != SqlType::Refcursor {
             let name = &self.variables[id].name;
             let message = format!("variable \"{name}\" must be of type cursor or refcursor");
-            return Err(SqlError::new("42804", message));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         Ok(id)
     }
@@ -133,7 +136,10 @@ impl Parser<'_> {
             return Ok(Action::Fetch { cursor, direction, into: None });
         }
         if !is_one_row {
-            return Err(SqlError::new("0A000", "FETCH statement cannot return multiple rows"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "FETCH statement cannot return multiple rows",
+            ));
         }
         self.expect("into")?;
         Ok(Action::Fetch { cursor, direction, into: Some(self.targets()?) })

@@ -6,7 +6,7 @@ use crate::ast::{BoundCursor, Declaration, SqlKind, VariableId};
 use catalog::Relation;
 use datum::keywords::quote_identifier;
 use datum::{ColumnType, SqlType};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 impl Parser<'_> {
@@ -42,7 +42,7 @@ impl Parser<'_> {
         }
         if self.variable_named(std::slice::from_ref(&name)).is_some() {
             let message = format!("variable \"{name}\" shadows a previously defined variable");
-            self.shadowing.report(SqlError::new("42712", message), self.host)?;
+            self.shadowing.report(SqlError::new(sqlstate::DUPLICATE_ALIAS, message), self.host)?;
         }
         Ok(name)
     }
@@ -51,7 +51,10 @@ impl Parser<'_> {
         self.expect("for")?;
         let original = self.target_name()?;
         let id = self.variable_named(&original).ok_or_else(|| {
-            SqlError::new("42704", format!("variable \"{}\" does not exist", original.join(".")))
+            SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("variable \"{}\" does not exist", original.join(".")),
+            )
         })?;
         self.add_name(name, id);
         Ok(())
@@ -64,7 +67,7 @@ impl Parser<'_> {
         let holds_records = ty.ty.element_type() == Some(SqlType::Record);
         if holds_records || matches!(ty.ty, SqlType::Void | SqlType::Unknown) {
             return Err(SqlError::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("variable \"{name}\" has pseudo-type {ty}"),
             ));
         }
@@ -79,7 +82,7 @@ impl Parser<'_> {
         let default = has_default.then(|| self.expression(&[";"])).transpose()?;
         if is_not_null && !has_default {
             return Err(SqlError::new(
-                "22004",
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
                 format!(
                     "variable \"{name}\" must have a default value, since it's declared NOT NULL"
                 ),

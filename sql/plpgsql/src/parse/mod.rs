@@ -21,7 +21,7 @@ use crate::signature::{Kind, Signature};
 use crate::trigger;
 use datum::{ColumnType, SqlType};
 use executor::nested::Nested;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::{Tok, Token, VariableConflict};
 
 const CONFLICT_RULES: [(&str, VariableConflict); 3] = [
@@ -100,7 +100,7 @@ impl Parser<'_> {
             let Some(name) = name else { continue };
             if self.names.is_local(self.scope, name) {
                 let message = format!("parameter name \"{name}\" used more than once");
-                return Err(SqlError::new("42P13", message));
+                return Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message));
             }
             self.variables[id].name = name.clone();
             self.add_name(name, id);

@@ -7,7 +7,7 @@ use crate::conditions::sqlstates_named;
 use crate::signature::Kind;
 use datum::SqlType;
 use plan::stack::with_stack;
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use syntax::Tok;
 
 /// How deep blocks, loops and conditionals may nest.
@@ -54,8 +54,11 @@ impl Parser<'_> {
     pub(super) fn statements(&mut self) -> SqlResult<Vec<Statement>> {
         self.depth += 1;
         if self.depth > NESTING_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded")
-                .with_detail(format!("PL/pgSQL statements can nest {NESTING_MAX} levels deep.")));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "stack depth limit exceeded",
+            )
+            .with_detail(format!("PL/pgSQL statements can nest {NESTING_MAX} levels deep.")));
         }
         let mut statements = Vec::new();
         while !self.at_section_end() {
@@ -125,7 +128,7 @@ impl Parser<'_> {
     }
 
     fn return_statement(&mut self) -> SqlResult<Action> {
-        let mismatch = |message: &str| SqlError::new("42804", message);
+        let mismatch = |message: &str| SqlError::new(sqlstate::DATATYPE_MISMATCH, message);
         let (signature, word) = (self.signature, self.word());
         let has_outputs = !signature.outputs.is_empty();
         let is_variable = !signature.returns_set && self.resolve(&[word.to_owned()]).is_some();

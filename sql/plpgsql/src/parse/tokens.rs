@@ -1,7 +1,7 @@
 //! Reading tokens: keywords, names, and syntax errors at the current position.
 
 use super::Parser;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::Tok;
 
 /// Words that cannot name a variable unless they are quoted.
@@ -121,7 +121,7 @@ impl<'a> Parser<'a> {
 }
 
 pub(super) fn syntax(message: impl Into<String>) -> SqlError {
-    SqlError::new("42601", message)
+    SqlError::new(sqlstate::SYNTAX_ERROR, message)
 }
 
 /// A keyword or symbol as it is written; empty for any other token.

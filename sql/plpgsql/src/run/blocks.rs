@@ -8,7 +8,7 @@ use crate::ast::{Block, Declaration, Exceptions};
 use crate::checks::setting;
 use datum::{Datum, SqlType};
 use sql_base::memory::Kept;
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 
 impl<'a> Frame<'a> {
     pub(super) async fn block(&mut self, block: &'a Block) -> SqlResult<Flow> {
@@ -73,10 +73,11 @@ impl<'a> Frame<'a> {
     /// again, so WHEN OTHERS must not swallow it.
     fn can_catch(&self, error: &SqlError) -> bool {
         let level = || setting("transaction_isolation", self.host).unwrap_or_default();
-        let is_conflict = error.retryable && error.sqlstate == "40001";
+        let is_conflict = error.retryable && error.sqlstate == sqlstate::SERIALIZATION_FAILURE;
         // Another role has set the time limit or sent the cancel.
-        let is_imposed =
-            error.sqlstate == "57014" && !error.is_raised() && self.host.is_restricted();
+        let is_imposed = error.sqlstate == sqlstate::QUERY_CANCELED
+            && !error.is_raised()
+            && self.host.is_restricted();
         error.severity == Severity::Error
             && !is_imposed
             && !(is_conflict && level().starts_with("read "))

@@ -7,7 +7,7 @@ use crate::parse::declare_cursor;
 use datum::{Datum, SqlType};
 use executor::nested::{Executed, NestedPlan};
 use plan::FetchPlan;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::options::FetchDirection;
 
@@ -35,7 +35,10 @@ impl Frame<'_> {
             Query::Dynamic(dynamic) => self.command(dynamic).await?,
         };
         let [query] = command.statements.as_slice() else {
-            return Err(SqlError::new("42P11", "cannot open multi-query plan as cursor"));
+            return Err(SqlError::new(
+                sqlstate::INVALID_CURSOR_DEFINITION,
+                "cannot open multi-query plan as cursor",
+            ));
         };
         let declare = declare_cursor(query, scroll, self.host)?;
         let plan = self.host.plan(&declare, command.variables).await;
@@ -82,8 +85,12 @@ impl Frame<'_> {
         let direction = match direction {
             Direction::Fixed(direction) => *direction,
             Direction::Computed(direction, count) => {
-                let null =
-                    || SqlError::new("22004", "relative or absolute cursor position is null");
+                let null = || {
+                    SqlError::new(
+                        sqlstate::NULL_VALUE_NOT_ALLOWED,
+                        "relative or absolute cursor position is null",
+                    )
+                };
                 direction(self.evaluate_as(count, SqlType::Int4).await?.as_i64().ok_or_else(null)?)
             }
         };
@@ -100,7 +107,10 @@ impl Frame<'_> {
     pub(super) fn close(&mut self, cursor: VariableId) -> SqlResult<()> {
         let name = self.cursor_name(cursor)?;
         if self.loop_cursors.iter().any(|cursor| cursor.name == name) {
-            return Err(SqlError::new("24000", format!("cannot drop pinned portal \"{name}\"")));
+            return Err(SqlError::new(
+                sqlstate::INVALID_CURSOR_STATE,
+                format!("cannot drop pinned portal \"{name}\""),
+            ));
         }
         self.host.close_cursor(&name)
     }
@@ -108,7 +118,10 @@ impl Frame<'_> {
     fn cursor_name(&self, cursor: VariableId) -> SqlResult<String> {
         self.values[cursor].as_str().map(str::to_owned).ok_or_else(|| {
             let variable = &self.program.variables[cursor].name;
-            SqlError::new("22004", format!("cursor variable \"{variable}\" is null"))
+            SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                format!("cursor variable \"{variable}\" is null"),
+            )
         })
     }
 

@@ -6,7 +6,7 @@ use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use executor::nested::Executed;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 enum Iteration<'a> {
@@ -62,7 +62,7 @@ impl<'a> Frame<'a> {
                 let mut result = self.start_loop(query).await?;
                 if result.columns.is_none() {
                     let message = "cannot open a statement that returns no rows as cursor";
-                    return Err(SqlError::new("42P11", message));
+                    return Err(SqlError::new(sqlstate::INVALID_CURSOR_DEFINITION, message));
                 }
                 result.rows.reverse();
                 Iteration::Rows(targets, result)
@@ -144,7 +144,10 @@ impl<'a> Frame<'a> {
             None => 1,
         };
         if step <= 0 {
-            return Err(SqlError::new("22023", "BY value of FOR loop must be greater than zero"));
+            return Err(SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                "BY value of FOR loop must be greater than zero",
+            ));
         }
         let step = if range.is_reverse { -step } else { step };
         Ok(Iteration::Integers { variable: range.variable, next, last, step })
@@ -152,7 +155,12 @@ impl<'a> Frame<'a> {
 
     async fn bound(&mut self, sql: &Sql, what: &str) -> SqlResult<i64> {
         let value = self.evaluate_as(sql, SqlType::Int4).await?.as_i64();
-        value.ok_or_else(|| SqlError::new("22004", format!("{what} of FOR loop cannot be null")))
+        value.ok_or_else(|| {
+            SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                format!("{what} of FOR loop cannot be null"),
+            )
+        })
     }
 
     async fn slices(
@@ -163,23 +171,26 @@ impl<'a> Frame<'a> {
     ) -> SqlResult<Slices> {
         let (value, ty) = self.evaluate(sql).await?;
         if value.is_null() {
-            return Err(SqlError::new("22004", "FOREACH expression must not be null"));
+            return Err(SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "FOREACH expression must not be null",
+            ));
         }
         let kept = Kept::new();
         kept.bytes(own_bytes(&value))?;
         let (Datum::Array(array), Some(element)) = (value, ty.element()) else {
             let message = format!("FOREACH expression must yield an array, not type {ty}");
-            return Err(SqlError::new("42804", message));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         };
         if dimensions > array.dims.len() {
             let most = array.dims.len();
             let message =
                 format!("slice dimension ({dimensions}) is out of the valid range 0..{most}");
-            return Err(SqlError::new("2202E", message));
+            return Err(SqlError::new(sqlstate::ARRAY_SUBSCRIPT_ERROR, message));
         }
         let takes_array = matches!(targets, Targets::List(list)
             if list.len() == 1 && self.program.variables[list[0].variable].ty.ty.is_array());
-        let mismatch = |message| Err(SqlError::new("42804", message));
+        let mismatch = |message| Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         let ty = match (dimensions, takes_array) {
             (0, false) => element,
             (0, true) => return mismatch("FOREACH loop variable must not be of an array type"),

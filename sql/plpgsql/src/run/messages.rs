@@ -5,7 +5,7 @@ use crate::ast::{Diagnostic, ErrorField, Raise, Sql, Target};
 use crate::checks::switch;
 use crate::conditions::sqlstate_of;
 use datum::Datum;
-use sql_error::{Severity, SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 
 impl Frame<'_> {
@@ -24,11 +24,14 @@ impl Frame<'_> {
         }
         for (keyword, field, value) in &raise.options {
             let Some(value) = self.evaluate_text(value).await? else {
-                return Err(SqlError::new("22004", "RAISE statement option cannot be null"));
+                return Err(SqlError::new(
+                    sqlstate::NULL_VALUE_NOT_ALLOWED,
+                    "RAISE statement option cannot be null",
+                ));
             };
             if fields.insert(*field, value).is_some() {
                 let message = format!("RAISE option already specified: {}", keyword.to_uppercase());
-                return Err(SqlError::new("42601", message));
+                return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message));
             }
         }
         let report = report(raise.severity, fields)?;
@@ -57,7 +60,10 @@ impl Frame<'_> {
             Some(message) => self.evaluate_text(message).await?,
             None => None,
         };
-        Err(SqlError::new("P0004", message.as_deref().unwrap_or("assertion failed")))
+        Err(SqlError::new(
+            sqlstate::ASSERT_FAILURE,
+            message.as_deref().unwrap_or("assertion failed"),
+        ))
     }
 
     pub(super) async fn diagnostics(
@@ -109,10 +115,12 @@ fn report(severity: Severity, mut fields: BTreeMap<ErrorField, String>) -> SqlRe
     let mut take = |field| fields.remove(&field);
     let condition = take(ErrorField::Sqlstate);
     let sqlstate = match (condition.as_deref(), severity) {
-        (None | Some("00000"), Severity::Error) => "P0001",
+        (None | Some(sqlstate::SUCCESSFUL_COMPLETION), Severity::Error) => {
+            sqlstate::RAISE_EXCEPTION
+        }
         (Some(condition), _) => sqlstate_of(condition)?,
-        (None, Severity::Warning) => "01000",
-        (None, _) => "00000",
+        (None, Severity::Warning) => sqlstate::WARNING,
+        (None, _) => sqlstate::SUCCESSFUL_COMPLETION,
     };
     let message = take(ErrorField::Message).or_else(|| condition.clone());
     let mut report = SqlError::new(sqlstate, message.unwrap_or_else(|| sqlstate.to_owned()));
@@ -129,5 +137,8 @@ fn report(severity: Severity, mut fields: BTreeMap<ErrorField, String>) -> SqlRe
 }
 
 fn outside_handler(statement: &str) -> SqlError {
-    SqlError::new("0Z002", format!("{statement} cannot be used outside an exception handler"))
+    SqlError::new(
+        sqlstate::STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER,
+        format!("{statement} cannot be used outside an exception handler"),
+    )
 }

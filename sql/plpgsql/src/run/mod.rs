@@ -32,7 +32,7 @@ use executor::nested::Nested;
 use futures::future::BoxFuture;
 use plan::stack::Deep;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use values::Values;
@@ -241,5 +241,6 @@ impl Drop for Frame<'_> {
 }
 
 fn case_not_found() -> SqlError {
-    SqlError::new("20000", "case not found").with_hint("CASE statement is missing ELSE part.")
+    SqlError::new(sqlstate::CASE_NOT_FOUND, "case not found")
+        .with_hint("CASE statement is missing ELSE part.")
 }

@@ -8,7 +8,7 @@ use super::{Frame, Typed};
 use crate::ast::{Sql, Step, Subscript, VariableId};
 use datum::{ArrayValue, ColumnType, Datum, SqlType};
 use expr::{Expr, ParamTypes, Resolver};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// A [`Step`] with its subscripts evaluated.
@@ -100,7 +100,7 @@ impl Frame<'_> {
         let element = ty.element().ok_or_else(|| {
             let message =
                 format!("cannot subscript type {ty} because it does not support subscripting");
-            SqlError::new("42804", message)
+            SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
         })?;
         let is_slice = subscripts.iter().any(|subscript| matches!(subscript, Subscript::Slice(_)));
         let mut bounds = Vec::new();
@@ -128,7 +128,10 @@ impl Frame<'_> {
         let Some(sql) = sql else { return Ok(None) };
         match self.evaluate_as(sql, SqlType::Int4).await? {
             Datum::Int4(subscript) => Ok(Some(subscript)),
-            _ => Err(SqlError::new("22004", "array subscript in assignment must not be null")),
+            _ => Err(SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "array subscript in assignment must not be null",
+            )),
         }
     }
 
@@ -136,7 +139,10 @@ impl Frame<'_> {
         let (mut keys, mut starts_with_index) = (Vec::new(), false);
         for subscript in subscripts {
             let Subscript::Index(key) = subscript else {
-                return Err(SqlError::new("42804", "jsonb subscript does not support slices"));
+                return Err(SqlError::new(
+                    sqlstate::DATATYPE_MISMATCH,
+                    "jsonb subscript does not support slices",
+                ));
             };
             let (key, ty) = self.evaluate(key).await?;
             starts_with_index |= keys.is_empty() && ty.ty.is_integer();
@@ -186,11 +192,12 @@ fn field_of(whole: &mut Typed, variable: &str, field: &str) -> SqlResult<(Part, 
     }
     let Datum::Record(row) = value else {
         return Err(match ty.ty {
-            SqlType::Record => {
-                SqlError::new("55000", format!("record \"{variable}\" is not assigned yet"))
-            }
+            SqlType::Record => SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                format!("record \"{variable}\" is not assigned yet"),
+            ),
             _ => SqlError::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 format!(
                     "cannot assign to field \"{field}\" because type {ty} is not a composite type"
                 ),
@@ -202,7 +209,10 @@ fn field_of(whole: &mut Typed, variable: &str, field: &str) -> SqlResult<(Part, 
         None => format!("f{}", at + 1) == field,
     });
     let at = at.ok_or_else(|| {
-        SqlError::new("42703", format!("record \"{variable}\" has no field \"{field}\""))
+        SqlError::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("record \"{variable}\" has no field \"{field}\""),
+        )
     })?;
     let declared = row.of.as_ref().and_then(|of| of.composite()?.fields.get(at).cloned());
     let ty = declared.unwrap_or_else(|| row.types[at].clone().into());

@@ -9,7 +9,7 @@ use crate::ast::{Sql, SqlKind, VariableId};
 use crate::program::PlanEntry;
 use datum::{Datum, RecordShape, SqlType};
 use executor::nested::{Executed, NestedPlan};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::{VariableType, Variables};
 
@@ -147,10 +147,16 @@ pub(super) fn described(value: &Datum, ty: datum::ColumnType) -> VariableType {
 fn only_value(mut result: Executed) -> SqlResult<Typed> {
     let columns = result.columns.as_deref().unwrap_or_default();
     let [column] = columns else {
-        return Err(SqlError::new("42601", format!("query returned {} columns", columns.len())));
+        return Err(SqlError::new(
+            sqlstate::SYNTAX_ERROR,
+            format!("query returned {} columns", columns.len()),
+        ));
     };
     if result.rows.len() > 1 {
-        return Err(SqlError::new("21000", "query returned more than one row"));
+        return Err(SqlError::new(
+            sqlstate::CARDINALITY_VIOLATION,
+            "query returned more than one row",
+        ));
     }
     let value = result.rows.pop().and_then(|mut row| row.pop());
     Ok((value.unwrap_or_default(), column.ty.clone()))

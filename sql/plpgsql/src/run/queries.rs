@@ -10,7 +10,7 @@ use executor::nested::Executed;
 use plan::Plan;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::{Statement, Variables};
 
@@ -106,7 +106,10 @@ impl Frame<'_> {
 
     pub(super) async fn command(&mut self, dynamic: &Dynamic) -> SqlResult<Command> {
         let Some(text) = self.evaluate_text(&dynamic.text).await? else {
-            return Err(SqlError::new("22004", "query string argument of EXECUTE is null"));
+            return Err(SqlError::new(
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "query string argument of EXECUTE is null",
+            ));
         };
         let mut variables = Variables { numbered: dynamic.using.len(), ..Variables::default() };
         let (mut values, kept) = (Vec::with_capacity(dynamic.using.len()), Kept::new());
@@ -134,7 +137,7 @@ impl Frame<'_> {
                 statement.text.get(..6).is_some_and(|w| w.eq_ignore_ascii_case("select"));
             if is_select && plan.0.planned().columns.is_none() {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     "EXECUTE of SELECT ... INTO is not implemented",
                 )
                 .with_hint("Use EXECUTE ... INTO, or EXECUTE of CREATE TABLE ... AS."));
@@ -191,15 +194,16 @@ impl Frame<'_> {
 fn wrong_row_count(result: &Executed, needs_row: bool) -> Option<SqlError> {
     match result.rows.len() {
         0 if needs_row && result.columns.is_some() => {
-            Some(SqlError::new("P0002", "query returned no rows"))
+            Some(SqlError::new(sqlstate::NO_DATA_FOUND, "query returned no rows"))
         }
         0 | 1 => None,
-        _ => Some(SqlError::new("P0003", "query returned more than one row")),
+        _ => Some(SqlError::new(sqlstate::TOO_MANY_ROWS, "query returned more than one row")),
     }
 }
 
 fn no_destination(is_query: bool) -> SqlError {
-    let mut error = SqlError::new("42601", "query has no destination for result data");
+    let mut error =
+        SqlError::new(sqlstate::SYNTAX_ERROR, "query has no destination for result data");
     error.hint = is_query
         .then(|| "If you want to discard the results of a SELECT, use PERFORM instead.".to_owned());
     error
@@ -209,5 +213,5 @@ fn not_writable(parameter: &str) -> SqlError {
     let message = format!(
         "procedure parameter \"{parameter}\" is an output parameter but corresponding argument is not writable"
     );
-    SqlError::new("42601", message)
+    SqlError::new(sqlstate::SYNTAX_ERROR, message)
 }

@@ -7,7 +7,7 @@ use crate::ast::{Query, Sql, VariableId};
 use crate::signature::Kind;
 use datum::{Datum, SqlType};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 impl Frame<'_> {
@@ -20,7 +20,7 @@ impl Frame<'_> {
         {
             let message =
                 "cannot return non-composite value from function returning composite type";
-            return Err(SqlError::new("42804", message));
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
         }
         Ok(Some((value, ty)))
     }
@@ -49,7 +49,7 @@ impl Frame<'_> {
                 self.enter(0, "");
                 let what = if is_trigger { "trigger procedure" } else { "function" };
                 return Err(SqlError::new(
-                    "2F005",
+                    sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
                     format!("control reached end of {what} without RETURN"),
                 ));
             }
@@ -76,13 +76,13 @@ impl Frame<'_> {
             Some(shape) => &shape.types,
             None if signature.returns.ty == SqlType::Record => {
                 let message = "materialize mode required, but it is not allowed in this context";
-                return Err(SqlError::new("0A000", message));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
             None => std::slice::from_ref(&signature.returns.ty),
         };
         let result = self.rows_of(query).await?;
         let Some(columns) = result.columns.as_deref() else {
-            return Err(SqlError::new("42601", "query does not return tuples"));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "query does not return tuples"));
         };
         let types: Vec<_> = columns.iter().map(|column| column.ty.ty.clone()).collect();
         check_types(&types, expected, "structure of query does not match function result type")?;
@@ -162,5 +162,5 @@ fn check_types(returned: &[SqlType], expected: &[SqlType], mismatch: &str) -> Sq
         ),
         None => return Ok(()),
     };
-    Err(SqlError::new("42804", mismatch).with_detail(detail))
+    Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, mismatch).with_detail(detail))
 }

@@ -10,7 +10,7 @@ use datum::{ColumnType, Datum, RecordValue, SqlType};
 use executor::nested::Executed;
 use executor::stream::ColumnDesc;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// How deep rows and arrays may nest in a `record` variable. A loop could otherwise build a value that overflows the
@@ -52,7 +52,7 @@ impl Frame<'_> {
             let name = &variable.name;
             let message =
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
-            return Err(SqlError::new("22004", message));
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
         }
         self.values.set(id, value)?;
         if altered.is_some() {
@@ -83,12 +83,15 @@ impl Frame<'_> {
     ) -> SqlResult<Datum> {
         if !matches!(value, Datum::Record(_) | Datum::Null) {
             return Err(SqlError::new(
-                "42804",
+                sqlstate::DATATYPE_MISMATCH,
                 "cannot assign non-composite value to a record variable",
             ));
         }
         if self.host.eval().record_depth(&value)? > VALUE_DEPTH_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded"));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "stack depth limit exceeded",
+            ));
         }
         self.field_collations.remove(&id);
         if value.is_null() && from.ty.composite().is_some() {
@@ -135,7 +138,10 @@ impl Frame<'_> {
         result: Executed,
     ) -> SqlResult<()> {
         let Some(columns) = &result.columns else {
-            return Err(SqlError::new("42601", "INTO used with a command that cannot return data"));
+            return Err(SqlError::new(
+                sqlstate::SYNTAX_ERROR,
+                "INTO used with a command that cannot return data",
+            ));
         };
         self.assign_row(targets, result.rows.into_iter().next(), columns).await
     }
@@ -185,7 +191,10 @@ impl Frame<'_> {
                 self.assign_fields(list, Arc::unwrap_or_clone(row)).await
             }
             (Targets::List(_), Datum::Null) => self.assign_row(targets, None, &[]).await,
-            _ => Err(SqlError::new("42804", "cannot assign non-composite value to a row variable")),
+            _ => Err(SqlError::new(
+                sqlstate::DATATYPE_MISMATCH,
+                "cannot assign non-composite value to a row variable",
+            )),
         }
     }
 
@@ -203,7 +212,7 @@ impl Frame<'_> {
         }
         let message = "number of source and target fields in assignment does not match";
         ExtraCheck::named("strict_multi_assignment", self.host)
-            .report(SqlError::new("42804", message), self.host)
+            .report(SqlError::new(sqlstate::DATATYPE_MISMATCH, message), self.host)
     }
 }
 

@@ -5,7 +5,7 @@ use crate::state::Session;
 use crate::state::transaction::Block;
 use settings::registry::SPECS;
 use settings::{Identity, system};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::SettingValue;
 
 /// `name`: `None` resets all.
@@ -15,11 +15,17 @@ pub(super) async fn alter_system(
     value: &SettingValue,
 ) -> SqlResult<()> {
     if session.txn.block != Block::None {
-        return Err(SqlError::new("25001", "ALTER SYSTEM cannot run inside a transaction block"));
+        return Err(SqlError::new(
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            "ALTER SYSTEM cannot run inside a transaction block",
+        ));
     }
     let Identity { user: role, actor, .. } = session.effective.identity.clone();
     if !actor.is_superuser(&*session.catalog_for_checks().await?) {
-        return Err(SqlError::new("42501", "must be superuser to execute ALTER SYSTEM"));
+        return Err(SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            "must be superuser to execute ALTER SYSTEM",
+        ));
     }
     let value = match (name, value) {
         (Some(name), SettingValue::Values(values)) => {

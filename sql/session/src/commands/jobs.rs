@@ -6,7 +6,7 @@ use crate::state::transaction::Block;
 use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream};
 use plan::{JobPlan, Tag};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub(crate) async fn job_command(
@@ -22,18 +22,24 @@ pub(crate) async fn job_command(
     let is_listing = matches!(plan, JobPlan::ShowBackups { .. });
     let command = if is_listing { "SHOW BACKUPS" } else { tag.0 };
     if !session.effective.identity.actor.is_superuser(&*session.catalog_for_checks().await?) {
-        return Err(SqlError::new("42501", format!("must be superuser to execute {command}")));
+        return Err(SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            format!("must be superuser to execute {command}"),
+        ));
     }
     if session.txn.block != Block::None && !is_listing {
         return Err(SqlError::new(
-            "25001",
+            sqlstate::ACTIVE_SQL_TRANSACTION,
             format!("{command} cannot run inside a transaction block"),
         ));
     }
     if matches!(plan, JobPlan::Restore { .. })
         && session.core.settings.lock().show("default_transaction_read_only")? == "on"
     {
-        return Err(SqlError::new("25006", "cannot execute RESTORE in a read-only transaction"));
+        return Err(SqlError::new(
+            sqlstate::READ_ONLY_SQL_TRANSACTION,
+            "cannot execute RESTORE in a read-only transaction",
+        ));
     }
     let (caller, backups) = (session.caller(), &session.server.services.backups);
     let rows = match plan {
@@ -42,8 +48,9 @@ pub(crate) async fn job_command(
             caller.within_limits(backups.get()?.list(&session.server, url)).await?
         }
         JobPlan::Cancel { job } => {
-            let id = u64::try_from(*job)
-                .map_err(|_| SqlError::new("42704", format!("job {job} does not exist")))?;
+            let id = u64::try_from(*job).map_err(|_| {
+                SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {job} does not exist"))
+            })?;
             caller.within_limits(session.server.cancel_job(id)).await?;
             caller.audit_job(format!("cancelled job {id}"));
             Vec::new()

@@ -7,7 +7,7 @@ use core_domain::time::cluster_micros;
 use core_domain::{AuditKind, ReplicationMode, StatementMode};
 use futures::future::BoxFuture;
 use plan::Tag;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::SubscriptionAction;
 
 pub(super) fn subscription_command<'a>(
@@ -49,7 +49,7 @@ async fn change_subscription(
 ) -> SqlResult<()> {
     if session.txn.read_only {
         return Err(SqlError::new(
-            "25006",
+            sqlstate::READ_ONLY_SQL_TRANSACTION,
             format!("cannot execute {} in a read-only transaction", tag.0),
         ));
     }

@@ -11,7 +11,7 @@ use executor::ddl::role::verifier;
 use executor::statement::Outcome;
 use futures::future::BoxFuture;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// Whatever the role and the database were given.
@@ -36,7 +36,7 @@ impl Session {
             let catalog = server.catalog.refresh().await?;
             let Some((role, database)) = catalog.role(role).zip(catalog.database(database)) else {
                 return Err(SqlError::new(
-                    "55000",
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     format!("the owner or the database of {name} was dropped"),
                 ));
             };

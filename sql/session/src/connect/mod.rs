@@ -17,7 +17,7 @@ use datum::PgVersion;
 use futures::future::BoxFuture;
 use settings::registry::{at, position};
 use settings::{Settings, UNPRIVILEGED};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// What an internal session starts with, whatever its role and its database were given.
@@ -63,7 +63,7 @@ impl Server {
         let (catalog, database) = self.find_database(name).await?;
         if !database.allow_connections && params.is_client() {
             return Err(SqlError::fatal(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!("database \"{name}\" is not currently accepting connections"),
             ));
         }
@@ -115,7 +115,10 @@ impl Server {
 
     fn refuse_sessions_in_shutdown(&self) -> SqlResult<()> {
         if self.is_shutting_down() {
-            return Err(SqlError::fatal("57P03", "the database system is shutting down"));
+            return Err(SqlError::fatal(
+                sqlstate::CANNOT_CONNECT_NOW,
+                "the database system is shutting down",
+            ));
         }
         Ok(())
     }
@@ -159,7 +162,10 @@ impl Server {
             catalog = self.catalog.refresh().await?;
         }
         let database = catalog.database_named(name).cloned().ok_or_else(|| {
-            SqlError::fatal("3D000", format!("database \"{name}\" does not exist"))
+            SqlError::fatal(
+                sqlstate::INVALID_CATALOG_NAME,
+                format!("database \"{name}\" does not exist"),
+            )
         })?;
         Ok((catalog, database))
     }
@@ -235,12 +241,15 @@ fn options(text: &str) -> SqlResult<Vec<(String, String)>> {
             rest.to_owned()
         } else {
             return Err(SqlError::fatal(
-                "42601",
+                sqlstate::SYNTAX_ERROR,
                 format!("invalid command-line argument for server process: {word}"),
             ));
         };
         let Some((name, value)) = assignment.split_once('=') else {
-            return Err(SqlError::fatal("42601", format!("-c {assignment} requires a value")));
+            return Err(SqlError::fatal(
+                sqlstate::SYNTAX_ERROR,
+                format!("-c {assignment} requires a value"),
+            ));
         };
         list.push((name.replace('-', "_"), value.to_owned()));
     }

@@ -18,7 +18,7 @@ use executor::execution::ExecContext;
 use executor::write::fire_truncate;
 use plan::{DdlPlan, Plan};
 use settings::{Effective, Restriction, UNPRIVILEGED};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use syntax::locks::TableLockMode;
@@ -35,7 +35,7 @@ pub(super) fn refuse_unless_allowed(session: &Session, begun: &BegunDdl) -> SqlR
     if begun.ctx.role() == 0 && begun.ctx.host.rights().is_enforced() {
         let tag = begun.plan.planned.tag.0;
         let message = format!("permission denied to execute {tag} as {UNPRIVILEGED}");
-        return Err(SqlError::new("42501", message));
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
     Ok(())
 }
@@ -107,7 +107,7 @@ pub(super) async fn execute(
                 && ctx.catalog.schema_oid(ctx.database, name).is_some()
             {
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     "CREATE SCHEMA IF NOT EXISTS cannot include schema elements",
                 ));
             }
@@ -177,7 +177,7 @@ fn refuse_pending_events(command: &str, after: &Catalog, ctx: &ExecContext) -> S
     });
     let Some(name) = pending.map(|table| &table.name) else { return Ok(()) };
     Err(SqlError::new(
-        "55006",
+        sqlstate::OBJECT_IN_USE,
         format!("cannot {command} \"{name}\" because it has pending trigger events"),
     ))
 }
@@ -234,7 +234,7 @@ pub(super) async fn terminate_all(server: &Server, core: &SessionCore, pids: Vec
     for pid in pids {
         if let Err(reason) = Box::pin(server.signal(pid, Signal::Terminate)).await {
             let text = format!("session {pid} may not have ended: {reason}");
-            core.notice(SqlError::warning("01000", text));
+            core.notice(SqlError::warning(sqlstate::WARNING, text));
         }
     }
 }
@@ -325,12 +325,18 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
         _ => return Ok(()),
     };
     if session.routines.is_nested() {
-        return Err(SqlError::new("25001", format!("{what} cannot be executed from a function")));
+        return Err(SqlError::new(
+            sqlstate::ACTIVE_SQL_TRANSACTION,
+            format!("{what} cannot be executed from a function"),
+        ));
     }
     if session.txn.block == Block::None {
         return Ok(());
     }
-    Err(SqlError::new("25001", format!("{what} cannot run inside a transaction block")))
+    Err(SqlError::new(
+        sqlstate::ACTIVE_SQL_TRANSACTION,
+        format!("{what} cannot run inside a transaction block"),
+    ))
 }
 
 /// CREATE SCHEMA's elements: DDL with the new schema first in the search path, `as_owner` after AUTHORIZATION.

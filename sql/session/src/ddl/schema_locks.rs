@@ -30,7 +30,7 @@ use executor::execution::ExecContext;
 use locks::changed_despite_lock;
 use plan::{DdlPlan, Plan};
 use schema_changes::private::{PrivateCatalog, SchemaLocks};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 
@@ -109,7 +109,7 @@ pub(crate) async fn begin_ddl(
     if session.txn.as_of.is_some() {
         let tag = plan.planned.tag.0;
         let message = format!("cannot execute {tag} in a read-only transaction");
-        return Err(SqlError::new("25006", message));
+        return Err(SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message));
     }
     if !session.causal.dots.is_empty() {
         // It may drop, rewrite or check the rows that they change. Before anything is held that merging needs.
@@ -249,7 +249,8 @@ async fn lock_change(
     let mut change = match work_out(first_oid) {
         Ok(change) => change,
         Err(error) => {
-            let is_refused_drop = error.sqlstate == "2BP01" && !earlier.awaited_dependents;
+            let is_refused_drop = error.sqlstate == sqlstate::DEPENDENT_OBJECTS_STILL_EXIST
+                && !earlier.awaited_dependents;
             if is_refused_drop {
                 earlier.awaited_dependents = true;
                 await_dependents(statement, base, first_oid, ctx).await?;

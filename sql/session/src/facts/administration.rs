@@ -5,7 +5,7 @@ use crate::monitor::statements::StatementKey;
 use crate::server::peers::{Question, Signal};
 use expr::SessionFacts;
 use expr::session_facts::{Administration, StatisticsReset};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ impl Administration for Facts {
             Ok(false) => format!("PID {pid} is not a PostgreSQL backend process"),
             Err(reason) => format!("could not send signal to process {pid}: {reason}"),
         };
-        self.core.notice(SqlError::warning("01000", text));
+        self.core.notice(SqlError::warning(sqlstate::WARNING, text));
         Ok(false)
     }
 
@@ -54,7 +54,7 @@ impl Administration for Facts {
         if self.in_block && !self.core.is_pipeline_start.load(std::sync::atomic::Ordering::Relaxed)
         {
             let message = "resolve_conflict() cannot run inside a transaction block";
-            return Err(SqlError::new("25001", message));
+            return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         let hand_off = self.server.services.hand_off.get()?;
         let asker = Some(self.scope.database);
@@ -81,7 +81,10 @@ impl Administration for Facts {
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {
         if !self.actor().is_superuser(&self.scope.catalog) {
-            return Err(SqlError::new("42501", "must be superuser to reset statistics"));
+            return Err(SqlError::new(
+                sqlstate::INSUFFICIENT_PRIVILEGE,
+                "must be superuser to reset statistics",
+            ));
         }
         let question = match reset {
             StatisticsReset::Database => Question::ResetUsage(self.scope.database),

@@ -6,7 +6,7 @@ use core_domain::{ConsistencyLevel, WaitPolicy};
 use datum::TypeContext;
 use expr::session_facts::{AdvisoryKey, AdvisoryLocking};
 use locks::advisory::Wanted;
-use sql_error::{About, SqlError};
+use sql_error::{About, SqlError, sqlstate};
 
 impl AdvisoryLocking for Facts {
     fn advisory_lock(
@@ -62,7 +62,7 @@ impl AdvisoryLocking for Facts {
         if !unlocked {
             let mode = if shared { "ShareLock" } else { "ExclusiveLock" };
             let text = format!("you don't own a lock of type {mode}");
-            self.core.notice(SqlError::warning("01000", text));
+            self.core.notice(SqlError::warning(sqlstate::WARNING, text));
         }
         Ok(unlocked)
     }

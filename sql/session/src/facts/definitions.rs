@@ -5,7 +5,7 @@ use catalog::deparse::{self, partition, routine, statistics, trigger};
 use catalog::{CommentKey, Relation};
 use datum::TypeContext;
 use expr::session_facts::{DefinitionOf, ObjectDefinitions, ObjectNames};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 impl CatalogScope {
     /// `None` if the catalog has no such object, or the object has no such part.
@@ -44,11 +44,13 @@ impl CatalogScope {
 
 impl ObjectDefinitions for CatalogScope {
     fn serial_sequence(&self, table: &str, column: &str) -> expr::Result<Option<String>> {
-        let no_table = || SqlError::new("42P01", format!("relation \"{table}\" does not exist"));
+        let no_table = || {
+            SqlError::new(sqlstate::UNDEFINED_TABLE, format!("relation \"{table}\" does not exist"))
+        };
         let oid = self.relation_oid(table).ok_or_else(no_table)?;
         let no_column = |relation: &str| {
             SqlError::new(
-                "42703",
+                sqlstate::UNDEFINED_COLUMN,
                 format!("column \"{column}\" of relation \"{relation}\" does not exist"),
             )
         };

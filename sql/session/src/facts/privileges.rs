@@ -8,7 +8,7 @@ use catalog::{Oid, Privileges, Relation, Rights, Securable};
 use datum::blanks::TrimBlanks;
 use expr::session_facts::{ConnectionInfo, ObjectKind, ObjectName, PrivilegeInquiry};
 use settings::Actor;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 impl Facts {
     /// `None` if no object has that oid.
@@ -125,7 +125,9 @@ impl Facts {
     /// `None` for the session's own user if it has no role.
     fn user_oid(&self, name: &str) -> SqlResult<Option<Oid>> {
         match self.scope.catalog.role_named(name) {
-            None if *name != *self.core.user => Err(missing("42704", "role", name)),
+            None if *name != *self.core.user => {
+                Err(missing(sqlstate::UNDEFINED_OBJECT, "role", name))
+            }
             role => Ok(role.map(|role| role.oid)),
         }
     }
@@ -142,7 +144,7 @@ fn parse_privileges(list: &str, known: &[&str]) -> SqlResult<Vec<(String, bool)>
             true => Ok((name.to_owned(), plain.is_some())),
             false => {
                 let message = format!("unrecognized privilege type: \"{}\"", written.trim_blanks());
-                Err(SqlError::new("22023", message))
+                Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
             }
         }
     };

@@ -10,7 +10,7 @@ use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
 use expr::{ReplicationCall, SessionFacts};
 use sql_base::{Row, records};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::atomic::Ordering;
 use system_tables::column_numbers;
 
@@ -58,7 +58,7 @@ impl Facts {
                 if self.txn.id().0 < self.wait_for(async { Ok(server.kv.now().await?) })?.0 =>
             {
                 return Err(SqlError::new(
-                    "25001",
+                    sqlstate::ACTIVE_SQL_TRANSACTION,
                     "cannot create logical replication slot in transaction that has performed writes",
                 ));
             }
@@ -107,7 +107,10 @@ impl Facts {
     /// Returns a position above the message. That of a transactional one is unknown until the commit, so it returns one below.
     async fn emit(&self, is_transactional: bool, prefix: &str, content: &[u8]) -> SqlResult<Lsn> {
         if prefix.len() + content.len() > MESSAGE_BYTES_MAX {
-            return Err(SqlError::new("54000", "a logical decoding message may have at most 3 MB"));
+            return Err(SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "a logical decoding message may have at most 3 MB",
+            ));
         }
         let txn = if is_transactional {
             self.refuse_if_read_only("pg_logical_emit_message()")?;

@@ -5,7 +5,7 @@ use crate::session_core::identity::Authority;
 use catalog::{Catalog, Oid, Privileges, Relation, Securable, deparse};
 use datum::TypeContext;
 use expr::session_facts::{ObjectKind, ObjectName, ObjectNames};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use system_tables::LANGUAGES;
 
@@ -68,7 +68,7 @@ impl CatalogScope {
                         let of = relation.name();
                         let message =
                             format!("column \"{name}\" of relation \"{of}\" does not exist");
-                        Err(SqlError::new("42703", message))
+                        Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message))
                     }
                     Some(_) => Ok(oid),
                     None => {
@@ -100,16 +100,24 @@ impl CatalogScope {
         let among =
             |all: &[(Oid, &str)]| all.iter().find(|(_, own)| *own == name).map(|(oid, _)| *oid);
         let (found, sqlstate, word) = match kind {
-            ObjectKind::Schema => (self.catalog.schema_oid(self.database, name), "3F000", "schema"),
-            ObjectKind::Database => {
-                (self.catalog.database_named(name).map(|found| found.oid), "3D000", "database")
+            ObjectKind::Schema => (
+                self.catalog.schema_oid(self.database, name),
+                sqlstate::INVALID_SCHEMA_NAME,
+                "schema",
+            ),
+            ObjectKind::Database => (
+                self.catalog.database_named(name).map(|found| found.oid),
+                sqlstate::INVALID_CATALOG_NAME,
+                "database",
+            ),
+            ObjectKind::Type => (self.type_oid(name)?, sqlstate::UNDEFINED_OBJECT, "type"),
+            ObjectKind::Language => (among(&LANGUAGES), sqlstate::UNDEFINED_OBJECT, "language"),
+            ObjectKind::Tablespace => {
+                (among(&TABLESPACES), sqlstate::UNDEFINED_OBJECT, "tablespace")
             }
-            ObjectKind::Type => (self.type_oid(name)?, "42704", "type"),
-            ObjectKind::Language => (among(&LANGUAGES), "42704", "language"),
-            ObjectKind::Tablespace => (among(&TABLESPACES), "42704", "tablespace"),
             _ => {
                 self.authorize_lookup(name)?;
-                (self.relation_oid(name), "42P01", "relation")
+                (self.relation_oid(name), sqlstate::UNDEFINED_TABLE, "relation")
             }
         };
         found.ok_or_else(|| missing(sqlstate, word, name))

@@ -14,7 +14,7 @@ use core_domain::ConsistencyLevel;
 use executor::sequence::resets::Reset;
 use executor::sequence::{self, Taken};
 use expr::session_facts::SequenceAccess;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -88,7 +88,7 @@ impl SequenceAccess for Facts {
             .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         self.core.sequences.lock().current.get(&sequence).copied().ok_or_else(|| {
             SqlError::new(
-                "55000",
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 format!(
                     "currval of sequence \"{}\" is not yet defined in this session",
                     descriptor.name
@@ -114,10 +114,12 @@ impl SequenceAccess for Facts {
             self.scope
                 .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(last))?;
         }
-        memory
-            .last
-            .and_then(|last| memory.current.get(&last).copied())
-            .ok_or_else(|| SqlError::new("55000", "lastval is not yet defined in this session"))
+        memory.last.and_then(|last| memory.current.get(&last).copied()).ok_or_else(|| {
+            SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "lastval is not yet defined in this session",
+            )
+        })
     }
 
     fn sequence_data(&self, sequence: u32) -> expr::Result<(i64, bool)> {

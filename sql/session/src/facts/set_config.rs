@@ -8,7 +8,7 @@ use super::Facts;
 use crate::session_core::Request;
 use settings::registry::{at, position};
 use settings::{Restriction, restricted};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::atomic::Ordering;
 
 impl Facts {
@@ -69,7 +69,7 @@ impl Facts {
                 return Ok(());
             }
         };
-        Err(SqlError::new("25001", refusal))
+        Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, refusal))
     }
 
     /// `transaction_isolation` or `transaction_read_only` of the running transaction.
@@ -85,5 +85,5 @@ impl Facts {
 
 /// What has been seen cannot be forgotten: monotonic reads.
 pub(crate) fn token_is_not_reset() -> SqlError {
-    SqlError::new("55P02", "parameter \"causal_token\" cannot be reset")
+    SqlError::new(sqlstate::CANT_CHANGE_RUNTIME_PARAM, "parameter \"causal_token\" cannot be reset")
 }

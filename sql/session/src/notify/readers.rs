@@ -19,7 +19,7 @@ use core_domain::{
     StatementMode, Timestamp, TxnOptions, WaitPolicy, record,
 };
 use serde::{Deserialize, Serialize};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,11 +59,12 @@ impl Readers {
         loop {
             match self.write(&self.own, position).await.map_err(SqlError::from) {
                 Ok(()) => return Ok(()),
-                Err(error) if error.sqlstate == "58030" => return Err(error),
+                Err(error) if error.sqlstate == sqlstate::IO_ERROR => return Err(error),
                 // The client's own transaction is not concerned, so it must not get this one's error.
                 Err(error) if attempt == ATTEMPTS_MAX => {
                     let message = "could not register this node for notifications";
-                    return Err(SqlError::new("58030", message).with_detail(error.message.clone()));
+                    return Err(SqlError::new(sqlstate::IO_ERROR, message)
+                        .with_detail(error.message.clone()));
                 }
                 Err(_) => attempt += 1,
             }
@@ -125,7 +126,7 @@ async fn all(txn: &dyn KvReads) -> SqlResult<Vec<(Key, Reader)>> {
         let page = txn.scan(&span, ScanOptions::default()).await?;
         for (key, value) in page.rows {
             let reader = record::decode(format_args!("value of {key}"), &value)
-                .map_err(|error| SqlError::new("XX001", error.to_string()))?;
+                .map_err(|error| SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?;
             readers.push((key, reader));
         }
         rest = page.rest;

@@ -7,7 +7,7 @@ use crate::state::Session;
 use core_domain::time::cluster_micros;
 use expr::SessionFacts;
 use sql_base::cpu;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
@@ -27,8 +27,9 @@ impl PlanningLimits<'_> {
     pub(crate) fn check(&self) -> syntax::Result<()> {
         let now = Instant::now();
         self.check_at(now)?;
-        metering::check()
-            .map_err(|why| SqlError::new("53200", "out of memory").with_detail(why.to_string()))?;
+        metering::check().map_err(|why| {
+            SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(why.to_string())
+        })?;
         cpu::checkpoint(now, || self.check_at(Instant::now()).is_err());
         Ok(())
     }

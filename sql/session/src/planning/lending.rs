@@ -13,7 +13,7 @@ use catalog::{
 use datum::ColumnType;
 use plan::{Plan, Planned, WriteOp};
 use settings::Identity;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use syntax::Result;
@@ -182,7 +182,7 @@ impl Lender<'_> {
             "the use of {borrowed} in \"{name}\" comes from role \"{owner}\", and cannot run as role \"{role}\" in the background"
         );
         let hint = "Give the object to the second role, or have a superuser set trusted_owner for the first.";
-        SqlError::new("42501", message).with_hint(hint)
+        SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message).with_hint(hint)
     }
 }
 

@@ -19,7 +19,7 @@ use datum::TypeContext;
 use executor::execution::TriggerCall;
 use settings::{Actor, Delegate, Effective, Restriction, RoutineSettings, join_values};
 use sql_base::limits::Deadline;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::schema::Volatility;
@@ -73,8 +73,11 @@ impl<'s> Body<'s> {
         origin: Origin<'_>,
     ) -> SqlResult<Self> {
         if session.routines.frames.len() == DEPTH_MAX {
-            return Err(SqlError::new("54001", "stack depth limit exceeded")
-                .with_detail(format!("Calls of functions and triggers may be {DEPTH_MAX} deep.")));
+            return Err(SqlError::new(
+                sqlstate::STATEMENT_TOO_COMPLEX,
+                "stack depth limit exceeded",
+            )
+            .with_detail(format!("Calls of functions and triggers may be {DEPTH_MAX} deep.")));
         }
         let mut session = Entered::new(session, Frame::new(routine, origin));
         match (routine, origin) {
@@ -350,7 +353,7 @@ pub(super) fn check_suspended_statements(
                 let message = format!(
                     "cannot {command} \"{name}\" because it is being used by active queries in this session"
                 );
-                return Err(SqlError::new("55006", message));
+                return Err(SqlError::new(sqlstate::OBJECT_IN_USE, message));
             }
         }
     }

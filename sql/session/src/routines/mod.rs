@@ -31,7 +31,7 @@ use plan::{Plan, Planned};
 use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_base::sharing::own_bytes;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// Compiled forms of one routine, for different types or tables.
@@ -82,9 +82,10 @@ impl Session {
                 }
                 Ok(row)
             }
-            Program::Sql(_) => {
-                Err(SqlError::new("42P13", "SQL functions cannot return type trigger"))
-            }
+            Program::Sql(_) => Err(SqlError::new(
+                sqlstate::INVALID_FUNCTION_DEFINITION,
+                "SQL functions cannot return type trigger",
+            )),
         }
     }
 }
@@ -130,7 +131,10 @@ pub(crate) async fn run_procedural(
             columns,
             rows: RowStream::ready_tagged(vec![row.fields.clone()], tag),
         }),
-        (Some(_), _) => Err(SqlError::new("2F005", "procedure returned null record")),
+        (Some(_), _) => Err(SqlError::new(
+            sqlstate::FUNCTION_EXECUTED_NO_RETURN_STATEMENT,
+            "procedure returned null record",
+        )),
     }
 }
 
@@ -200,9 +204,12 @@ impl Body<'_> {
 }
 
 fn find(catalog: &Catalog, oid: Oid) -> SqlResult<&Arc<RoutineDescriptor>> {
-    catalog
-        .routine(oid)
-        .ok_or_else(|| SqlError::new("42883", format!("function with OID {oid} does not exist")))
+    catalog.routine(oid).ok_or_else(|| {
+        SqlError::new(
+            sqlstate::UNDEFINED_FUNCTION,
+            format!("function with OID {oid} does not exist"),
+        )
+    })
 }
 
 /// A routine with `record` for its pseudo-types.

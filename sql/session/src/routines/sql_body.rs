@@ -9,7 +9,7 @@ use executor::nested::{Executed, Nested, NestedPlan};
 use executor::stream::ColumnDesc;
 use expr::{BoundCast, BoundRoutine, CoercionContext};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::{Arc, OnceLock};
 
 impl SqlBody {
@@ -44,7 +44,7 @@ impl SqlBody {
                     columns = plan.0.planned().columns.as_deref().map(describe);
                 }
                 // The privileges that count are those of a call.
-                Err(error) if error.sqlstate == "42501" => return Ok(()),
+                Err(error) if error.sqlstate == sqlstate::INSUFFICIENT_PRIVILEGE => return Ok(()),
                 Err(error) => return Err(self.in_context(error, "")),
             }
         }
@@ -134,7 +134,7 @@ impl SqlBody {
         let Some(problem) = problem else { return Ok(()) };
         let message =
             format!("return type mismatch in function declared to return {}", result.name());
-        Err(SqlError::new("42P13", message).with_detail(problem))
+        Err(SqlError::new(sqlstate::INVALID_FUNCTION_DEFINITION, message).with_detail(problem))
     }
 
     async fn result(
@@ -152,7 +152,8 @@ impl SqlBody {
                     if let Some(problem) = mismatch(&types, fields) {
                         let message =
                             "function return row and query-specified return row do not match";
-                        return Err(SqlError::new("42804", message).with_detail(problem));
+                        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message)
+                            .with_detail(problem));
                     }
                     row = Arc::unwrap_or_clone(record).fields;
                 }

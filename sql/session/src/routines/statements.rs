@@ -16,7 +16,7 @@ use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use plan::{Access, FetchPlan, OltpPlan, Plan, Planned, SessionPlan};
-use sql_error::{Notice, SqlError, SqlResult};
+use sql_error::{Notice, SqlError, SqlResult, sqlstate};
 use std::any::Any;
 use std::fmt::Display;
 use std::sync::atomic::Ordering;
@@ -176,14 +176,20 @@ impl Body<'_> {
                 false
             }
             Plan::Txn(_) => {
-                return Err(SqlError::new("0A000", format!("{tag} is not allowed in a function")));
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    format!("{tag} is not allowed in a function"),
+                ));
             }
             Plan::Copy(_) => {
-                return Err(SqlError::new("0A000", "cannot COPY to/from client in a function"));
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "cannot COPY to/from client in a function",
+                ));
             }
             Plan::Job(_) | Plan::Session(SessionPlan::AlterSystem { .. }) => {
                 return Err(SqlError::new(
-                    "25001",
+                    sqlstate::ACTIVE_SQL_TRANSACTION,
                     format!("{tag} cannot be executed from a function"),
                 ));
             }
@@ -198,7 +204,7 @@ impl Body<'_> {
             if self.frame().is_read_only {
                 let command = if tag == "SELECT" { "SELECT FOR UPDATE" } else { tag };
                 return Err(SqlError::new(
-                    "0A000",
+                    sqlstate::FEATURE_NOT_SUPPORTED,
                     format!("{command} is not allowed in a non-volatile function"),
                 ));
             }
@@ -484,7 +490,10 @@ impl Nested for Body<'_> {
                 format!("<unnamed portal {}>", self.session.routines.unnamed_cursors)
             });
             if self.session.portals.cursors.contains_key(&name) {
-                return Err(SqlError::new("42P03", format!("cursor \"{name}\" already in use")));
+                return Err(SqlError::new(
+                    sqlstate::DUPLICATE_CURSOR,
+                    format!("cursor \"{name}\" already in use"),
+                ));
             }
             self.begin(&current.plan.planned)?;
             let opened = self
@@ -534,13 +543,16 @@ impl Nested for Body<'_> {
     fn end_transaction(&mut self, commits: bool, chain: bool) -> BoxFuture<'_, SqlResult<()>> {
         Box::pin(async move {
             if !self.frame().may_end_transaction {
-                return Err(SqlError::new("2D000", "invalid transaction termination"));
+                return Err(SqlError::new(
+                    sqlstate::INVALID_TRANSACTION_TERMINATION,
+                    "invalid transaction termination",
+                ));
             }
             let session = &mut *self.session;
             if !session.txn.savepoints.is_empty() {
                 let verb = if commits { "commit" } else { "roll back" };
                 return Err(SqlError::new(
-                    "2D000",
+                    sqlstate::INVALID_TRANSACTION_TERMINATION,
                     format!("cannot {verb} while a subtransaction is active"),
                 ));
             }

@@ -4,7 +4,7 @@ use super::{Server, login_rules};
 use core_domain::{DomainEvent, Feature};
 use settings::registry::{SPECS, position};
 use settings::system::{self, ClusterSettings, Source, SystemSettings};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 impl Server {
     /// Sets `name` to `value`. Without a value it is reset; without a name all are. `by` names the actor for the event.
@@ -20,7 +20,7 @@ impl Server {
     ) -> SqlResult<Vec<String>> {
         if value.is_some_and(|value| value.contains('\0')) {
             return Err(SqlError::new(
-                "22021",
+                sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
                 "invalid byte sequence for encoding \"UTF8\": 0x00",
             ));
         }
@@ -40,8 +40,13 @@ impl Server {
         {
             self.require_feature(Feature::RequiredEncryption)?;
             if !self.config.keys.as_ref().is_some_and(encryption::Keys::encrypts) {
-                return Err(SqlError::new("55000", "this node has no active encryption key")
-                    .with_hint("Give every node the keys first. A node without them could not start again."));
+                return Err(SqlError::new(
+                    sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    "this node has no active encryption key",
+                )
+                .with_hint(
+                    "Give every node the keys first. A node without them could not start again.",
+                ));
             }
         }
         if let Some((login::AUTHORITIES, pem)) = name.zip(value.as_deref())

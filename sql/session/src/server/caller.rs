@@ -8,7 +8,7 @@ use jobs::{Job, persistently, store};
 use settings::Effective;
 use sql_base::limits::Limits;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -49,9 +49,9 @@ impl Caller<'_> {
                 }
                 store::find(&*records::begin_reading(&*self.server.kv).await?, id).await
             });
-            let job = found
-                .await?
-                .ok_or_else(|| SqlError::new("42704", format!("job {id} is no longer known")))?;
+            let job = found.await?.ok_or_else(|| {
+                SqlError::new(sqlstate::UNDEFINED_OBJECT, format!("job {id} is no longer known"))
+            })?;
             if job.outcome().is_some() {
                 return Ok(job);
             }

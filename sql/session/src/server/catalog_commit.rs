@@ -8,7 +8,7 @@ use core_domain::{KvLocks, KvTransaction, LockMode, LockedValue, Unlock, WaitPol
 use schema_changes::CatalogUpdate;
 use schema_changes::private::SchemaLocks;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 impl Server {
@@ -42,7 +42,7 @@ impl Server {
             return Ok(newest);
         }
         let message = "could not serialize access due to a concurrent schema change";
-        let mut error = SqlError::new("40001", message);
+        let mut error = SqlError::new(sqlstate::SERIALIZATION_FAILURE, message);
         error.retryable = true;
         Err(error)
     }

@@ -10,7 +10,7 @@ use core_domain::{
 };
 use settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
 use sql_base::memory;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -39,7 +39,9 @@ pub fn key() -> Key {
 
 fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
     let decoded = stored.map(|stored| record::decode("the cluster's settings", stored)).transpose();
-    Ok(decoded.map_err(|error| SqlError::new("XX001", error.to_string()))?.unwrap_or_default())
+    Ok(decoded
+        .map_err(|error| SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?
+        .unwrap_or_default())
 }
 
 /// Returns the values from before, and the new settings.

@@ -12,7 +12,7 @@ use executor::ddl::role::{is_password_of, mac, verifier};
 use parking_lot::Mutex;
 use settings::Actor;
 use settings::system::SystemSettings;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Instant;
@@ -42,15 +42,18 @@ impl Logins {
     ) -> SqlResult<()> {
         if let Some(role) = role.filter(|role| !role.login) {
             let message = format!("role \"{}\" is not permitted to log in", role.name);
-            return Err(SqlError::fatal("28000", message)
+            return Err(SqlError::fatal(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message)
                 .with_hint("Connect under another name and use ALTER ROLE ... LOGIN."));
         }
         let mut logins = self.0.lock();
         let check = |limit: i32, kind: &str, name: &str, counts: &dyn Fn(&&Login) -> bool| {
             match usize::try_from(limit) {
-                Ok(limit) if logins.values().filter(counts).count() >= limit => Err(
-                    SqlError::fatal("53300", format!("too many connections for {kind} \"{name}\"")),
-                ),
+                Ok(limit) if logins.values().filter(counts).count() >= limit => {
+                    Err(SqlError::fatal(
+                        sqlstate::TOO_MANY_CONNECTIONS,
+                        format!("too many connections for {kind} \"{name}\""),
+                    ))
+                }
                 _ => Ok(()),
             }
         };
@@ -58,7 +61,7 @@ impl Logins {
             let reserved: usize = settings.number("superuser_reserved_connections");
             if reserved > 0 && logins.len() + reserved >= settings.number("max_connections") {
                 return Err(SqlError::fatal(
-                    "53300",
+                    sqlstate::TOO_MANY_CONNECTIONS,
                     "remaining connection slots are reserved for non-replication superuser connections",
                 ));
             }
@@ -93,7 +96,10 @@ pub(crate) fn authorize(
     catalog: &Catalog,
 ) -> SqlResult<()> {
     if (actor.is_enforced || *needs_role) && actor.role == 0 {
-        return Err(SqlError::fatal("28000", format!("role \"{user}\" does not exist")));
+        return Err(SqlError::fatal(
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+            format!("role \"{user}\" does not exist"),
+        ));
     }
     if actor.rights(database.oid, catalog).has(
         Privileges::CONNECT,
@@ -103,7 +109,8 @@ pub(crate) fn authorize(
         return Ok(());
     }
     let message = format!("permission denied for database \"{}\"", database.name);
-    Err(SqlError::fatal("42501", message).with_detail("User does not have CONNECT privilege."))
+    Err(SqlError::fatal(sqlstate::INSUFFICIENT_PRIVILEGE, message)
+        .with_detail("User does not have CONNECT privilege."))
 }
 
 impl Server {
@@ -119,7 +126,10 @@ impl Server {
         check: impl Future<Output = Option<T>>,
     ) -> SqlResult<T> {
         let failed = || {
-            SqlError::fatal("28P01", format!("password authentication failed for user \"{user}\""))
+            SqlError::fatal(
+                sqlstate::INVALID_PASSWORD,
+                format!("password authentication failed for user \"{user}\""),
+            )
         };
         let Some(wait) = self.throttle.take_turn((user, address), Instant::now()) else {
             return Err(failed().with_detail("Too many attempts have failed. Try again later."));

@@ -5,7 +5,7 @@ use super::login::current_verifier;
 use catalog::Catalog;
 use catalog::snapshot::role_graph;
 use login::{Client, Denial, Ldap, Method, OAuth, Policy, Role, Rule, Transport};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -69,7 +69,7 @@ impl Server {
             let encryption =
                 if matches!(transport, Transport::Tcp { is_tls: true, .. }) { "SSL" } else { "no" };
             SqlError::fatal(
-                "28000",
+                sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
                 format!(
                     "{what} for host \"{host}\", user \"{user}\", database \"{database}\", {encryption} encryption"
                 ),
@@ -140,7 +140,10 @@ impl RuledLogin {
             reason,
             "{method} authentication failed"
         );
-        SqlError::fatal("28000", format!("{method} authentication failed for user \"{user}\""))
+        SqlError::fatal(
+            sqlstate::INVALID_AUTHORIZATION_SPECIFICATION,
+            format!("{method} authentication failed for user \"{user}\""),
+        )
     }
 }
 
@@ -185,6 +188,6 @@ pub(super) fn check_access(
     {
         return Ok(());
     }
-    Err(SqlError::new("22023", "this change would lock every superuser out")
+    Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "this change would lock every superuser out")
         .with_hint("Begin login_rules with a rule that admits a superuser over TLS. For scram-sha-256, that role needs a password."))
 }

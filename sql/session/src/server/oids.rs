@@ -11,7 +11,7 @@ use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
 use schema_changes::CatalogChange;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -75,8 +75,8 @@ impl Server {
                 // A lease whose outcome is unknown only leaves a gap.
                 Err(error)
                     if error.retryable
-                        || error.sqlstate == "55P03"
-                        || error.sqlstate == "40003" =>
+                        || error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE
+                        || error.sqlstate == sqlstate::STATEMENT_COMPLETION_UNKNOWN =>
                 {
                     // DDL from before the cluster version rose may have the key. Deadlock detection must see this wait.
                     txn.claim(&[persistence::version_key()], LockMode::Unchanged, wait).await?;
@@ -97,7 +97,10 @@ impl Server {
         };
         let end = start + size.max(count);
         if end > TEMPORARY_SCHEMA {
-            return Err(SqlError::new("54000", "the cluster has used up its OIDs"));
+            return Err(SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "the cluster has used up its OIDs",
+            ));
         }
         let mut change = CatalogChange::new(&newest, 0, BOOTSTRAP_ROLE, &[]);
         change.skip_oids(end - start);

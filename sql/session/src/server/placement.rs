@@ -5,7 +5,7 @@ use catalog::placement::{LEADER_LOCALITIES, REPLICATION_FACTOR};
 use catalog::{Catalog, placement_rules};
 use core_domain::placement::{Rule, Rules};
 use core_domain::{Feature, Key, Span};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// Each table that is confined costs two ranges, so a database with more tables is left whole.
 const CONFINED_TABLES_MAX: usize = 256;
@@ -38,7 +38,9 @@ impl Server {
     /// 55000 while some node may not understand `feature`.
     pub fn require_feature(&self, feature: Feature) -> SqlResult<()> {
         let version = self.config.cluster_view.cluster_version();
-        version.require(feature).map_err(|error| SqlError::new("55000", error.to_string()))
+        version.require(feature).map_err(|error| {
+            SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, error.to_string())
+        })
     }
 }
 

@@ -14,7 +14,7 @@ use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvStore, NodeId, Span, TableId};
 use parking_lot::Mutex;
 use sql_base::records;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -123,9 +123,12 @@ impl TemporaryStorage {
         self.is_swept.get_or_try_init(|| self.drop_earlier_groups()).await?;
         let (txn, counter) = (records::begin(&*self.kv).await?, Key::system("temporary/next"));
         let group = records::lock_record(&*txn, &counter).await?.unwrap_or(FIRST_TEMPORARY_GROUP);
-        let next = group
-            .checked_add(1)
-            .ok_or_else(|| SqlError::new("54000", "no table group is left for temporary tables"))?;
+        let next = group.checked_add(1).ok_or_else(|| {
+            SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "no table group is left for temporary tables",
+            )
+        })?;
         records::put_record(&*txn, counter, &next)?;
         records::put_record(
             &*txn,

@@ -5,7 +5,7 @@ use core_domain::{
     CausalToken, ConsistencyLevel, KvError, ReadWish, StatementMode, Timestamp, TokenError,
     TxnOptions,
 };
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -35,7 +35,10 @@ impl Server {
             answer => answer,
         };
         token.map_err(|error| {
-            SqlError::new("22023", format!("invalid value for parameter \"causal_token\": {error}"))
+            SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("invalid value for parameter \"causal_token\": {error}"),
+            )
         })
     }
 

@@ -6,7 +6,7 @@ use catalog::shadowing::NameScope;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use settings::registry::{SPECS, at, is_for_superusers, position};
 use settings::{Actor, Delegate, Effective};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use syntax::locks::TableLockMode;
@@ -141,7 +141,7 @@ impl SessionCore {
                     .may_become(role.oid, catalog)
                 {
                     return Err(SqlError::new(
-                        "42501",
+                        sqlstate::INSUFFICIENT_PRIVILEGE,
                         format!("permission denied to set role \"{name}\""),
                     ));
                 }
@@ -172,7 +172,7 @@ impl SessionCore {
             if role.oid != login.role && !login.rights(self.database_oid, catalog).is_unrestricted()
             {
                 return Err(SqlError::new(
-                    "42501",
+                    sqlstate::INSUFFICIENT_PRIVILEGE,
                     format!("permission denied to set session authorization \"{name}\""),
                 ));
             }
@@ -196,13 +196,13 @@ pub(crate) fn authorize_setting(setting: usize, rights: &Rights) -> SqlResult<()
         return Ok(());
     }
     Err(SqlError::new(
-        "42501",
+        sqlstate::INSUFFICIENT_PRIVILEGE,
         format!("permission denied to set parameter \"{}\"", SPECS[setting].name),
     ))
 }
 
 fn no_role(name: &str) -> SqlError {
-    SqlError::new("22023", format!("role \"{name}\" does not exist"))
+    SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("role \"{name}\" does not exist"))
 }
 
 /// # Errors
@@ -211,6 +211,6 @@ pub fn require_replication(rights: &Rights, catalog: &Catalog, action: &str) -> 
     if rights.has_attribute(|role| role.replication, catalog) {
         return Ok(());
     }
-    Err(SqlError::new("42501", format!("permission denied to {action}"))
+    Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to {action}"))
         .with_detail("Only roles with the REPLICATION attribute may do that."))
 }

@@ -9,7 +9,7 @@ use crate::session_core::SessionCore;
 use core_domain::Guarantee;
 use parking_lot::Mutex;
 use settings::Effective;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -79,7 +79,8 @@ impl Meter {
         }
         let mut counters = self.counters.lock();
         counters.active_micros += execution.took.as_micros() as u64;
-        counters.deadlocks += u64::from(error.is_some_and(|error| error.sqlstate == "40P01"));
+        counters.deadlocks +=
+            u64::from(error.is_some_and(|error| error.sqlstate == sqlstate::DEADLOCK_DETECTED));
     }
 
     /// `last` has ended a transaction.

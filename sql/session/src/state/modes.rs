@@ -4,7 +4,7 @@ use super::transaction::{Block, Transaction};
 use crate::session_core::SessionCore;
 use settings::isolation_level;
 use settings::registry::at;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::TxnModes;
 
 impl Transaction {
@@ -39,7 +39,7 @@ impl Transaction {
                 _ => "",
             };
             if !message.is_empty() {
-                return Err(SqlError::new("25001", message));
+                return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
             }
             self.isolation = isolation;
         }
@@ -53,14 +53,14 @@ impl Transaction {
                     true => "cannot set transaction read-write mode inside a read-only transaction",
                     false => "transaction read-write mode must be set before any query",
                 };
-                return Err(SqlError::new("25001", message));
+                return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
             }
             self.read_only = read_only;
         }
         if let Some(deferrable) = modes.deferrable {
             if self.snapshot_catalog.is_some() {
                 return Err(SqlError::new(
-                    "25001",
+                    sqlstate::ACTIVE_SQL_TRANSACTION,
                     "SET TRANSACTION [NOT] DEFERRABLE must be called before any query",
                 ));
             }

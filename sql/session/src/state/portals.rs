@@ -10,7 +10,7 @@ use executor::current_rows::CurrentRow;
 use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream, Tables};
 use parking_lot::Mutex;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use system_tables::CursorInfo;
@@ -58,11 +58,14 @@ impl Portals {
     /// 42P03 if the name is taken; 53000 if there are too many.
     pub fn check_new(&self, name: &str) -> SqlResult<()> {
         if self.named.contains_key(name) || self.cursors.contains_key(name) {
-            return Err(SqlError::new("42P03", format!("cursor \"{name}\" already exists")));
+            return Err(SqlError::new(
+                sqlstate::DUPLICATE_CURSOR,
+                format!("cursor \"{name}\" already exists"),
+            ));
         }
         if self.named.len() >= PORTALS_MAX {
             let message = format!("a session may have at most {PORTALS_MAX} open portals");
-            return Err(SqlError::new("53000", message));
+            return Err(SqlError::new(sqlstate::INSUFFICIENT_RESOURCES, message));
         }
         Ok(())
     }
@@ -182,5 +185,5 @@ impl Cursor {
 }
 
 pub(crate) fn no_cursor(name: &str) -> SqlError {
-    SqlError::new("34000", format!("cursor \"{name}\" does not exist"))
+    SqlError::new(sqlstate::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
 }

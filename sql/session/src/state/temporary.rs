@@ -9,7 +9,7 @@ use catalog::{Catalog, Oid};
 use core_domain::{Key, Span, TableId};
 use parking_lot::Mutex;
 use schema_changes::{CatalogChange, temporary};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::OnCommit;
@@ -26,7 +26,7 @@ impl Temporary {
     pub(crate) fn give_up(&mut self, core: &SessionCore) {
         self.committed = None;
         let message = "all temporary relations of this session were dropped, because the outcome of the commit is unknown";
-        core.notice(SqlError::warning("01000", message));
+        core.notice(SqlError::warning(sqlstate::WARNING, message));
     }
 
     /// Whether `table` held rows of a temporary table that is gone.
@@ -92,7 +92,7 @@ impl Session {
             for name in lost {
                 let message = format!("temporary relation \"{name}\" was dropped");
                 self.core
-                    .notice(SqlError::warning("01000", message).with_detail(
+                    .notice(SqlError::warning(sqlstate::WARNING, message).with_detail(
                         "Another session has dropped or changed a type that it used.",
                     ));
             }

@@ -10,7 +10,7 @@ use crate::state::Session;
 use crate::state::transaction::Block;
 use locks::advisory::SessionLocks;
 use plan::{CopyDirection, DdlPlan, JobPlan, Plan, SessionPlan, UtilityPlan};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::Ordering;
 use syntax::options::{DiscardTarget, SettingScope, TxnPlan};
 
@@ -44,7 +44,7 @@ impl Session {
         self.core.is_pipeline_start.store(true, Ordering::Relaxed);
         if let Some(command) = meant_for_block(plan) {
             let message = format!("{command} can only be used in transaction blocks");
-            self.core.notice(SqlError::warning("25P01", message));
+            self.core.notice(SqlError::warning(sqlstate::NO_ACTIVE_SQL_TRANSACTION, message));
         }
         Some(PipelineStart { is_repeatable: !is_copy, locks, notices })
     }

@@ -12,7 +12,7 @@ use crate::transaction::lost_race;
 use datum::Datum;
 use executor::statement::Outcome;
 use locks::advisory::{SessionLocks, are_waited_for};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -109,7 +109,8 @@ async fn back_off(session: &mut Session, error: &SqlError, attempt: u32) {
     let _span = telemetry::trace::span("retry");
     session.meter.retries += 1;
     session.server.monitor.metrics.retries.inc();
-    session.meter.counters.lock().deadlocks += u64::from(error.sqlstate == "40P01");
+    session.meter.counters.lock().deadlocks +=
+        u64::from(error.sqlstate == sqlstate::DEADLOCK_DETECTED);
     if attempt > 2 {
         tokio::time::sleep(Duration::from_millis(1 << attempt.min(6))).await;
     }
@@ -126,7 +127,9 @@ pub(super) async fn may_pass(
         return false;
     }
     // The session keeps these locks, so they would cause the same deadlock again.
-    if error.sqlstate == "40P01" && are_waited_for(locked_before, &*session.server.kv).await {
+    if error.sqlstate == sqlstate::DEADLOCK_DETECTED
+        && are_waited_for(locked_before, &*session.server.kv).await
+    {
         return false;
     }
     session.core.withdraw_notices(notices) && session.core.advisory.back_to(locked_before).await

@@ -29,7 +29,7 @@ use executor::execution::ExecContext;
 use locks::Requester;
 use plan::Plan;
 use settings::Effective;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -50,7 +50,9 @@ impl Session {
             proved = self.txn.prove_tables(&*kv, changed) => proved,
             _ = core.limit_reached(limits) => return,
         };
-        if let Some(lost) = proved.err().filter(|lost| lost.sqlstate == "40001") {
+        if let Some(lost) =
+            proved.err().filter(|lost| lost.sqlstate == sqlstate::SERIALIZATION_FAILURE)
+        {
             *error = lost;
         }
     }

@@ -3,7 +3,7 @@
 use crate::state::Session;
 use executor::statistics::Preview;
 use futures::future::try_join_all;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// So many tables are stored at a time, to share Raft rounds.
 const PARALLEL_WRITES: usize = 32;
@@ -19,7 +19,7 @@ pub(super) async fn save_analyses(session: &Session, analyses: Vec<Preview>) {
         }
         if let Err(error) = try_join_all(writes).await {
             let message = format!("could not store statistics: {}", error.message);
-            session.core.notice(SqlError::warning("01000", message));
+            session.core.notice(SqlError::warning(sqlstate::WARNING, message));
             return;
         }
     }

@@ -19,7 +19,7 @@ use core_domain::{
 use executor::execution::ExecContext;
 use locks::prepared::{self, PreparedTransaction};
 use plan::DdlPlan;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use syntax::locks::TableLockMode;
@@ -37,16 +37,22 @@ pub(super) async fn describe_prepared(
     name: &str,
 ) -> SqlResult<PreparedTransaction> {
     if let Some(what) = unpreparable(session) {
-        return Err(SqlError::new("0A000", format!("cannot PREPARE a transaction that {what}")));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            format!("cannot PREPARE a transaction that {what}"),
+        ));
     }
     if name.len() > NAME_BYTES_MAX {
         let message = format!("transaction identifier \"{name}\" is too long");
-        return Err(SqlError::new("22023", message));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     let limit: usize = session.server.settings.current().number("max_prepared_transactions");
     if limit == 0 {
-        return Err(SqlError::new("55000", "prepared transactions are disabled")
-            .with_hint("Set \"max_prepared_transactions\" to a nonzero value."));
+        return Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "prepared transactions are disabled",
+        )
+        .with_hint("Set \"max_prepared_transactions\" to a nonzero value."));
     }
     let (server, core, limits) = (session.server.clone(), session.core.clone(), session.limits());
     let others = tokio::select! {
@@ -59,8 +65,11 @@ pub(super) async fn describe_prepared(
     }
     // Transactions that are prepared at the same moment do not count each other.
     if others.len() >= limit {
-        return Err(SqlError::new("53200", "maximum number of prepared transactions reached")
-            .with_hint("Commit or roll back some of those in pg_prepared_xacts."));
+        return Err(SqlError::new(
+            sqlstate::OUT_OF_MEMORY,
+            "maximum number of prepared transactions reached",
+        )
+        .with_hint("Commit or roll back some of those in pg_prepared_xacts."));
     }
     let catalog = session.catalog().await?;
     let owner = session.effective.identity.actor.rights(session.database.oid, &catalog).role();
@@ -68,7 +77,7 @@ pub(super) async fn describe_prepared(
     let has_peers = kv.summary().is_distributed || server.locks.has_peers();
     if has_peers && locks_unreplicated_rows(&session.txn, &session.server, &catalog) {
         let message = "cannot PREPARE a transaction that writes or locks rows with one replica";
-        return Err(SqlError::new("0A000", message));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
     }
     let txn = kv.assign_id().await?;
     session.txn.go_by(&session.core, txn);
@@ -148,7 +157,7 @@ pub(super) async fn finish_prepared(
     };
     if session.txn.block != Block::None {
         let message = format!("{tag} cannot run inside a transaction block");
-        return Err(SqlError::new("25001", message));
+        return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
     }
     if name.len() > NAME_BYTES_MAX {
         return Err(no_such_transaction(name));
@@ -160,7 +169,11 @@ pub(super) async fn finish_prepared(
         kv.rollback().await;
         match finished {
             // It has lost the lock on the record, or has met the cutoff of an index build.
-            Err(error) if matches!(error.sqlstate.as_str(), "40001" | "40P01") => {}
+            Err(error)
+                if matches!(
+                    error.sqlstate.as_str(),
+                    sqlstate::SERIALIZATION_FAILURE | sqlstate::DEADLOCK_DETECTED
+                ) => {}
             finished => return finished.map(|()| tag),
         }
         tokio::select! {
@@ -192,15 +205,19 @@ async fn try_finish(
     let catalog = session.catalog_for_checks().await?;
     let rights = session.effective.identity.actor.rights(session.database.oid, &catalog);
     if rights.role() != prepared.owner && !rights.is_unrestricted() {
-        return Err(SqlError::new("42501", "permission denied to finish prepared transaction")
-            .with_hint("Must be superuser or the user that prepared the transaction."));
+        return Err(SqlError::new(
+            sqlstate::INSUFFICIENT_PRIVILEGE,
+            "permission denied to finish prepared transaction",
+        )
+        .with_hint("Must be superuser or the user that prepared the transaction."));
     }
     if prepared.database != session.database.oid && has_database(session, prepared.database).await?
     {
-        return Err(SqlError::new("0A000", "prepared transaction belongs to another database")
-            .with_hint(
-                "Connect to the database where the transaction was prepared to finish it.",
-            ));
+        return Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "prepared transaction belongs to another database",
+        )
+        .with_hint("Connect to the database where the transaction was prepared to finish it."));
     }
     let receipt = kv.finish_prepared(prepared.txn, name_key(name), verdict).await?;
     session.causal.saw(&session.server, receipt.timestamp);
@@ -229,16 +246,19 @@ pub(crate) async fn refuse_drop_of_database(
         count => format!("There are {count} prepared transactions using the database."),
     };
     let message = format!("database \"{name}\" is being accessed by other users");
-    Err(SqlError::new("55006", message).with_detail(detail))
+    Err(SqlError::new(sqlstate::OBJECT_IN_USE, message).with_detail(detail))
 }
 
 pub(super) fn name_in_use(name: &str) -> SqlError {
-    SqlError::new("42710", format!("transaction identifier \"{name}\" is already in use"))
+    SqlError::new(
+        sqlstate::DUPLICATE_OBJECT,
+        format!("transaction identifier \"{name}\" is already in use"),
+    )
 }
 
 fn no_such_transaction(name: &str) -> SqlError {
     SqlError::new(
-        "42704",
+        sqlstate::UNDEFINED_OBJECT,
         format!("prepared transaction with identifier \"{name}\" does not exist"),
     )
 }

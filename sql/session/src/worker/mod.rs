@@ -5,7 +5,7 @@ mod stand_in;
 use crate::server::Server;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use stand_in::stand_in;
 use std::sync::Arc;
 use vectorized::distributed::messages::{self, Answer, Request, Start};
@@ -42,7 +42,10 @@ impl Server {
 
     async fn start_part(self: &Arc<Self>, start: Start) -> SqlResult<()> {
         if self.is_shutting_down() {
-            return Err(SqlError::new("57P03", "the database system is shutting down"));
+            return Err(SqlError::new(
+                sqlstate::CANNOT_CONNECT_NOW,
+                "the database system is shutting down",
+            ));
         }
         let mut catalog = self.catalog.current().await?;
         let mut plan = start.plan.decode(&catalog);

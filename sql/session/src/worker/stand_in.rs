@@ -11,7 +11,7 @@ use core_domain::ReadAt;
 use executor::execution::ExecContext;
 use settings::Settings;
 use sql_base::limits::{Deadline, Limits};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use vectorized::distributed::messages::Start;
@@ -22,7 +22,12 @@ pub(super) fn stand_in(
     start: &Start,
     catalog: Arc<Catalog>,
 ) -> SqlResult<(Arc<ExecContext>, Arc<SessionCore>)> {
-    let unknown = || SqlError::new("55000", "this node does not know the database");
+    let unknown = || {
+        SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "this node does not know the database",
+        )
+    };
     let database = catalog.database(start.database).ok_or_else(unknown)?;
     let mut settings = Settings::new("", server.settings.current());
     start.settings.iter().try_for_each(|(name, value)| settings.set_reset_value(name, value))?;

@@ -10,7 +10,7 @@ use crate::registry::{at, position};
 use catalog::snapshot::search_guard::SearchGuard;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// `current_user` of code that has only the privileges of PUBLIC. No role can have this name.
 pub const UNPRIVILEGED: &str = "pg_unprivileged";
@@ -77,5 +77,8 @@ impl Settings {
 
 /// `action` completes "cannot".
 pub fn restricted<T>(action: &str) -> SqlResult<T> {
-    Err(SqlError::new("42501", format!("cannot {action} within security-restricted operation")))
+    Err(SqlError::new(
+        sqlstate::INSUFFICIENT_PRIVILEGE,
+        format!("cannot {action} within security-restricted operation"),
+    ))
 }

@@ -2,7 +2,7 @@
 
 use super::{Actor, Name, Restriction, Settings};
 use catalog::Catalog;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// What the session returns to.
@@ -73,7 +73,7 @@ impl Settings {
     pub fn check_role_change(&self, name: &str) -> SqlResult<()> {
         match self.acting {
             Some(_) => Err(SqlError::new(
-                "42501",
+                sqlstate::INSUFFICIENT_PRIVILEGE,
                 format!("cannot set parameter \"{name}\" within security-definer function"),
             )),
             None if self.effective.identity.is_confined() => {

@@ -8,7 +8,7 @@ use crate::ast::{
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{ForeignKeyAction, ForeignKeyMatch};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     pub(super) fn column_constraint(&mut self, column: &Ident) -> Result<Option<ColumnConstraint>> {
@@ -209,7 +209,7 @@ impl Parser<'_> {
         };
         if has_period != references_period {
             let message = "foreign key must use PERIOD on both tables or on neither";
-            return Err(SqlError::new("42830", message));
+            return Err(SqlError::new(sqlstate::INVALID_FOREIGN_KEY, message));
         }
         let mut match_type = ForeignKeyMatch::Simple;
         let mut on_delete = ForeignKeyAction::NoAction;
@@ -240,7 +240,7 @@ impl Parser<'_> {
                         let message = format!(
                             "a column list with {action} is only supported for ON DELETE actions"
                         );
-                        return Err(SqlError::new("0A000", message));
+                        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
                     }
                 }
                 None => return Err(self.unexpected()),
@@ -251,7 +251,7 @@ impl Parser<'_> {
                 let message = format!(
                     "unsupported ON {event} action for foreign key constraint using PERIOD"
                 );
-                return Err(SqlError::new("0A000", message));
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         }
         Ok(ConstraintClauseKind::ForeignKey {
@@ -365,5 +365,8 @@ fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
         _ if clause.no_inherit => "NO INHERIT",
         _ => return Ok(()),
     };
-    Err(SqlError::new("0A000", format!("{kind} constraints cannot be marked {attribute}")))
+    Err(SqlError::new(
+        sqlstate::FEATURE_NOT_SUPPORTED,
+        format!("{kind} constraints cannot be marked {attribute}"),
+    ))
 }

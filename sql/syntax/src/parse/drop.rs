@@ -5,7 +5,7 @@ use crate::ast::{ObjectName, Stmt};
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::options::ObjectKind;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     pub(super) fn drop(&mut self) -> Result<Stmt> {
@@ -74,10 +74,13 @@ impl Parser<'_> {
         let cascade = self.cascade();
         if concurrently && names.len() > 1 {
             let message = "DROP INDEX CONCURRENTLY does not support dropping multiple objects";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         if concurrently && cascade {
-            return Err(SqlError::new("0A000", "DROP INDEX CONCURRENTLY does not support CASCADE"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "DROP INDEX CONCURRENTLY does not support CASCADE",
+            ));
         }
         Ok(Stmt::Drop { kind, names, if_exists, cascade, concurrently })
     }

@@ -5,7 +5,7 @@ use crate::ast::{GrantOn, GrantStmt, Ident, PrivilegeItem, RoleSpec, RoutineClas
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{MembershipOptions, SecurableKind};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// In the singular and in the plural.
 const ROUTINES: [(&str, &str, RoutineClass); 3] = [
@@ -50,7 +50,7 @@ impl Parser<'_> {
         let cascade = self.cascade();
         if privileges.iter().any(|item| !item.columns.is_empty()) {
             return Err(SqlError::new(
-                "0LP01",
+                sqlstate::INVALID_GRANT_OPERATION,
                 "column names cannot be included in GRANT/REVOKE ROLE",
             ));
         }
@@ -86,7 +86,7 @@ impl Parser<'_> {
             "set" => options.set = Some(value),
             other => {
                 let message = format!("unrecognized role option \"{other}\"");
-                return Err(self.error_at("42601", message, name.pos));
+                return Err(self.error_at(sqlstate::SYNTAX_ERROR, message, name.pos));
             }
         }
         Ok(())

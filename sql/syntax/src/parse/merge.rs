@@ -4,7 +4,7 @@ use super::cursor::Parser;
 use crate::ast::{Merge, MergeAction, MergeClause, MergeMatch, TableRef, With};
 use crate::error::Result;
 use crate::lexer::Tok;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 const CLAUSES_MAX: usize = 1000;
 
@@ -21,7 +21,7 @@ impl Parser<'_> {
         while self.at_word("when") {
             if clauses.len() == CLAUSES_MAX {
                 let message = format!("MERGE can have at most {CLAUSES_MAX} WHEN clauses");
-                return Err(SqlError::new("54000", message));
+                return Err(SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, message));
             }
             clauses.push(self.merge_clause()?);
         }

@@ -8,7 +8,7 @@ use crate::ast::{
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::CastContext;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     pub(super) fn create_operator(&mut self) -> Result<Stmt> {
@@ -138,7 +138,7 @@ impl Parser<'_> {
             return Err(self.unexpected());
         }
         if symbol.len() > datum::text::NAME_BYTES_MAX {
-            return Err(self.error_at("42601", "operator too long", pos));
+            return Err(self.error_at(sqlstate::SYNTAX_ERROR, "operator too long", pos));
         }
         self.advance();
         parts.push(Ident { name: if symbol == "!=" { "<>" } else { symbol }.to_owned(), pos });

@@ -5,7 +5,7 @@ use super::cursor::Parser;
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::CheckOption;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
 const INDEX_PARAMETERS: [&str; 11] = [
@@ -69,7 +69,10 @@ impl Parser<'_> {
     pub(super) fn table_access_method(&mut self) -> Result<()> {
         match self.name()?.name.as_str() {
             "heap" | "shanghai" => Ok(()),
-            name => Err(SqlError::new("42704", format!("access method \"{name}\" does not exist"))),
+            name => Err(SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("access method \"{name}\" does not exist"),
+            )),
         }
     }
 
@@ -152,9 +155,10 @@ impl Parser<'_> {
         match options.iter().find(|(name, _)| !known.contains(&name.as_str()) && !is_of_bloom(name))
         {
             None => Ok(options),
-            Some((name, _)) => {
-                Err(SqlError::new("22023", format!("unrecognized parameter \"{name}\"")))
-            }
+            Some((name, _)) => Err(SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("unrecognized parameter \"{name}\""),
+            )),
         }
     }
 }
@@ -169,13 +173,18 @@ pub fn set_view_option(
         let mut all = [CheckOption::Local, CheckOption::Cascaded].into_iter();
         let message = format!("invalid value for enum option \"{name}\": {value}");
         all.find(|option| value.eq_ignore_ascii_case(option.name()))
-            .ok_or_else(|| SqlError::new("22023", message))
+            .ok_or_else(|| SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message))
     };
     match name {
         "security_barrier" => options.security_barrier = !value.is_none_or(is_off),
         "security_invoker" => options.security_invoker = !value.is_none_or(is_off),
         "check_option" => options.check_option = value.map(check_option).transpose()?,
-        _ => return Err(SqlError::new("22023", format!("unrecognized parameter \"{name}\""))),
+        _ => {
+            return Err(SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("unrecognized parameter \"{name}\""),
+            ));
+        }
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use crate::ast::{AlterTableAction, Expr, ExprKind, Ident, IndexElement, TableEle
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{PartitionBound, PartitionStrategy, RangeValue};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     /// PARTITION BY, if it comes next.
@@ -21,7 +21,10 @@ impl Parser<'_> {
             .into_iter()
             .find(|own| name.eq_ignore_ascii_case(own.name()));
         let strategy = strategy.ok_or_else(|| {
-            SqlError::new("22023", format!("unrecognized partitioning strategy \"{name}\""))
+            SqlError::new(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("unrecognized partitioning strategy \"{name}\""),
+            )
         })?;
         Ok(Some((strategy, self.parenthesised(|p| p.list(Self::unordered_element))?)))
     }
@@ -106,12 +109,12 @@ impl Parser<'_> {
                 _ => {
                     let message =
                         format!("unrecognized hash partition bound specification \"{name}\"");
-                    return Err(self.error_at("42601", message, pos));
+                    return Err(self.error_at(sqlstate::SYNTAX_ERROR, message, pos));
                 }
             };
             if slot.replace(value).is_some() {
                 let message = format!("{name} for hash partition provided more than once");
-                return Err(self.error_at("42710", message, pos));
+                return Err(self.error_at(sqlstate::DUPLICATE_OBJECT, message, pos));
             }
         }
         let missing =

@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::lexer::Tok;
 use crate::options::SubscriptionAction;
 use crate::schema::{ListEdit, ReplicaIdentity, Secret};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 
 impl Parser<'_> {
@@ -142,7 +142,7 @@ impl Parser<'_> {
     fn distinct_options(&mut self) -> Result<Vec<(String, String)>> {
         let options = self.storage_options()?;
         if options.iter().map(|(name, _)| name).collect::<HashSet<_>>().len() < options.len() {
-            return Err(SqlError::new("42601", "conflicting or redundant options"));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, "conflicting or redundant options"));
         }
         Ok(options)
     }

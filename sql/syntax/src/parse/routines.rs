@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::lexer::Tok;
 use crate::options::RoutineOption;
 use crate::schema::{Parallel, ParameterMode, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::mem::discriminant;
 
 /// The options that consist of keywords.
@@ -200,7 +200,10 @@ impl Parser<'_> {
             };
             p.refuse(&["order", "by"], "a user-defined ordered-set aggregate")?;
             if parameters.iter().any(|own| own.mode.is_some_and(ParameterMode::is_output)) {
-                return Err(SqlError::new("0A000", "aggregates cannot have output arguments"));
+                return Err(SqlError::new(
+                    sqlstate::FEATURE_NOT_SUPPORTED,
+                    "aggregates cannot have output arguments",
+                ));
             }
             Ok(parameters)
         })
@@ -334,7 +337,9 @@ impl Parser<'_> {
 
     fn positive_number(&mut self, option: &str) -> Result<f32> {
         let number = self.signed_number()?.parse().ok().filter(|number| *number > 0.0);
-        number.ok_or_else(|| SqlError::new("22023", format!("{option} must be positive")))
+        number.ok_or_else(|| {
+            SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, format!("{option} must be positive"))
+        })
     }
 
     pub(super) fn signed_number(&mut self) -> Result<String> {
@@ -361,7 +366,7 @@ impl Parser<'_> {
     }
 
     fn redundant(&self, pos: Pos) -> SqlError {
-        self.error_at("42601", "conflicting or redundant options", pos)
+        self.error_at(sqlstate::SYNTAX_ERROR, "conflicting or redundant options", pos)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::ast::{
 use crate::error::Result;
 use crate::lexer::Tok;
 use datum::json_options::{Behavior, ItemType, PathFunction, Wrapper};
+use sql_error::sqlstate;
 
 /// The deepest nesting of NESTED PATH. Everything that reads the columns recurses.
 const NESTED_PATHS_MAX: usize = 64;
@@ -188,9 +189,13 @@ impl Parser<'_> {
         match name.to_ascii_lowercase().as_str() {
             "utf8" => Ok(JsonFormat::Utf8),
             "utf16" | "utf32" => Err(self
-                .error_at("0A000", "unsupported JSON encoding", pos)
+                .error_at(sqlstate::FEATURE_NOT_SUPPORTED, "unsupported JSON encoding", pos)
                 .with_hint("Only UTF8 JSON encoding is supported.")),
-            _ => Err(self.error_at("22023", format!("unrecognized JSON encoding: {name}"), pos)),
+            _ => Err(self.error_at(
+                sqlstate::INVALID_PARAMETER_VALUE,
+                format!("unrecognized JSON encoding: {name}"),
+                pos,
+            )),
         }
     }
 
@@ -298,7 +303,7 @@ impl Parser<'_> {
         let Expr { kind, pos } = &call.args[1].value;
         let ExprKind::Str(text) = kind else {
             let message = "only string constants are supported in JSON_TABLE path specification";
-            return Err(self.error_at("0A000", message, *pos));
+            return Err(self.error_at(sqlstate::FEATURE_NOT_SUPPORTED, message, *pos));
         };
         let path = (text.clone(), *pos);
         let name = self.accept_word("as").then(|| self.name()).transpose()?;

@@ -4,7 +4,7 @@ use super::cursor::Parser;
 use crate::ast::{CreateStatisticsStmt, StatisticsAction, StatisticsStmt, Stmt};
 use crate::error::Result;
 use crate::lexer::Tok;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     pub(super) fn create_statistics(&mut self) -> Result<Stmt> {
@@ -30,7 +30,7 @@ impl Parser<'_> {
         let joins = ["join", "inner", "left", "right", "full", "cross", "natural"];
         if self.peek() == &Tok::Comma || self.at_one_of(&joins) {
             let message = "only a single relation is allowed in CREATE STATISTICS";
-            return Err(SqlError::new("0A000", message));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
         let Some(columns) = keys.into_iter().collect() else {
             self.ignore(

@@ -10,7 +10,7 @@ use crate::lexer::Tok;
 use crate::schema::{
     PolicyCommand, TriggerConstraint, TriggerEnabled, TriggerEvent, TriggerSelector, TriggerTiming,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 impl Parser<'_> {
     pub(super) fn create_trigger(&mut self, or_replace: bool) -> Result<Stmt> {
@@ -18,7 +18,7 @@ impl Parser<'_> {
         self.expect_word("trigger")?;
         if is_constraint && or_replace {
             return Err(SqlError::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "CREATE OR REPLACE CONSTRAINT TRIGGER is not supported",
             ));
         }
@@ -165,7 +165,11 @@ impl Parser<'_> {
             let at = at.ok_or_else(|| self.unexpected())?;
             let event = [E::Insert, E::Delete, E::Update, E::Truncate][at];
             if events.contains(&event) {
-                return Err(self.error_at("42601", "duplicate trigger events specified", pos));
+                return Err(self.error_at(
+                    sqlstate::SYNTAX_ERROR,
+                    "duplicate trigger events specified",
+                    pos,
+                ));
             }
             if event == E::Update && self.accept_word("of") {
                 columns = self.list(Self::name)?;
@@ -188,12 +192,15 @@ impl Parser<'_> {
             self.constraint_attributes(None, kind)?;
         if enforced == Some(false) {
             return Err(SqlError::new(
-                "0A000",
+                sqlstate::FEATURE_NOT_SUPPORTED,
                 "TRIGGER constraints cannot be marked NOT ENFORCED",
             ));
         }
         if not_valid {
-            return Err(SqlError::new("0A000", "TRIGGER constraints cannot be marked NOT VALID"));
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "TRIGGER constraints cannot be marked NOT VALID",
+            ));
         }
         self.expect_words(&["for", "each", "row"])?;
         Ok((TriggerConstraint { deferrable, initially_deferred, ..Default::default() }, from))
@@ -212,7 +219,7 @@ impl Parser<'_> {
             if names[at].replace(self.name()?.name).is_some() {
                 let message =
                     format!("{} TABLE cannot be specified multiple times", ["OLD", "NEW"][at]);
-                return Err(SqlError::new("42P17", message));
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
         }
         if names == [None, None] { Err(self.unexpected()) } else { Ok(names) }
@@ -239,8 +246,11 @@ impl Parser<'_> {
         if name == "permissive" || name == "restrictive" {
             return Ok(name == "permissive");
         }
-        let error =
-            self.error_at("42601", format!("unrecognized row security option \"{name}\""), pos);
+        let error = self.error_at(
+            sqlstate::SYNTAX_ERROR,
+            format!("unrecognized row security option \"{name}\""),
+            pos,
+        );
         Err(error.with_hint("Use PERMISSIVE or RESTRICTIVE."))
     }
 

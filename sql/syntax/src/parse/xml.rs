@@ -5,7 +5,7 @@ use super::expr::node;
 use crate::ast::{Expr, ExprKind, Ident, Pos};
 use crate::error::Result;
 use crate::lexer::Tok;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 
 impl Parser<'_> {
@@ -45,7 +45,7 @@ impl Parser<'_> {
         if let Some((twice, _)) = attributes.iter().find(|(own, _)| !names.insert(own.name.clone()))
         {
             let message = format!("XML attribute name \"{}\" appears more than once", twice.name);
-            return Err(self.error_at("42601", message, twice.pos));
+            return Err(self.error_at(sqlstate::SYNTAX_ERROR, message, twice.pos));
         }
         let mut args = vec![name, node(ExprKind::Int(attributes.len().to_string()), pos)];
         args.extend(in_turn(attributes));
@@ -68,7 +68,7 @@ impl Parser<'_> {
             };
             let Some(name) = column else {
                 let message = format!("unnamed XML {what} value must be a column reference");
-                return Err(p.error_at("42601", message, value.pos));
+                return Err(p.error_at(sqlstate::SYNTAX_ERROR, message, value.pos));
             };
             // PostgreSQL escapes these only without AS, which stored text always has.
             if name.name.contains(':') || name.name.to_ascii_lowercase().starts_with("xml") {

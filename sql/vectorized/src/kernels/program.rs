@@ -10,7 +10,7 @@ use datum::{Datum, SqlType};
 use expr::{EvalContext, Expr};
 use parking_lot::Mutex;
 use sql_base::memory::Computed;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Larger expressions run row by row: compiling takes time with the square of their depth.
@@ -99,7 +99,7 @@ impl Program {
         }
         *self.output.lock() = computed;
         let too_large = |error: ArrowError| {
-            SqlError::new("53200", "out of memory").with_detail(error.to_string())
+            SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(error.to_string())
         };
         concat(&Vec::from_iter(parts.iter().map(AsRef::as_ref))).map_err(too_large)
     }

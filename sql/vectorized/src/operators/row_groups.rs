@@ -20,7 +20,7 @@ use datum::{Datum, codec};
 use executor::rows::{CallShape, GroupState};
 use expr::OwnedContext;
 use sql_base::memory;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -123,7 +123,7 @@ impl Groups {
         if batch_bytes > memory::budget() / SPILLED_BATCHES_PER_BUDGET {
             let name = self.shape.function.def.name;
             let detail = format!("The groups of {name} are too large to be merged from disk.");
-            return Err(SqlError::new("53200", "out of memory").with_detail(detail));
+            return Err(SqlError::new(sqlstate::OUT_OF_MEMORY, "out of memory").with_detail(detail));
         }
         let run = self.runs.fetch_add(1, Ordering::Relaxed);
         let mut column = LargeBinaryBuilder::new();
@@ -207,7 +207,9 @@ fn read_parts(mut input: &[u8]) -> SqlResult<Vec<(u64, Vec<Datum>)>> {
     let mut parts = Vec::new();
     while !input.is_empty() {
         let part = read_part(&mut input);
-        parts.push(part.ok_or_else(|| SqlError::new("XX001", "a spill file is damaged"))?);
+        parts.push(
+            part.ok_or_else(|| SqlError::new(sqlstate::DATA_CORRUPTED, "a spill file is damaged"))?,
+        );
     }
     Ok(parts)
 }

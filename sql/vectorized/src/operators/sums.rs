@@ -11,7 +11,7 @@ use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
 use datum::{Datum, Numeric, SqlType};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 pub(super) trait Sum: Default + Send + Sync + 'static {
@@ -228,7 +228,9 @@ impl Sum for FloatSum {
             (*sum, *count) = (next, *count + weight(row));
             Ok(())
         });
-        added.map(|()| 0).map_err(|()| SqlError::new("22003", "value out of range: overflow"))
+        added.map(|()| 0).map_err(|()| {
+            SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow")
+        })
     }
 
     fn total(&self) -> Datum {

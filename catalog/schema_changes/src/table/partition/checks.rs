@@ -4,7 +4,7 @@ use catalog::collation::column_collation;
 use catalog::snapshot::partitions::PartitionMap;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, ColumnDescriptor, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
 /// Levels of partitions below one table. Changes and plans descend by recursion.
@@ -13,9 +13,10 @@ const LEVELS_MAX: usize = 32;
 pub(super) fn expect_partitioned(table: &TableDescriptor) -> Result<()> {
     match table.is_partitioned() {
         true => Ok(()),
-        false => {
-            Err(SqlError::new("42P17", format!("table \"{}\" is not partitioned", table.name)))
-        }
+        false => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            format!("table \"{}\" is not partitioned", table.name),
+        )),
     }
 }
 
@@ -27,24 +28,28 @@ pub(super) fn check_table(
     let (name, above) = (&table.name, &parent.name);
     let refuse = |sqlstate, message: String| Err(SqlError::new(sqlstate, message));
     if table.materialized.is_some() {
-        return refuse("42809", format!("\"{name}\" is not a table"));
+        return refuse(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a table"));
     }
     if table.parent().is_some() {
-        return refuse("42809", format!("\"{name}\" is already a partition"));
+        return refuse(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is already a partition"));
     }
     if !table.inheritance.is_empty() {
         let role = if table.has_children() { "parent" } else { "child" };
-        return refuse("42809", format!("cannot attach inheritance {role} as partition"));
+        return refuse(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("cannot attach inheritance {role} as partition"),
+        );
     }
     let tree = catalog.partition_tree(table.oid);
     if tree.iter().any(|own| own.oid == parent.oid) {
         let detail = format!("\"{above}\" is already a child of \"{name}\".");
-        return Err(SqlError::new("42P07", "circular inheritance not allowed").with_detail(detail));
+        return Err(SqlError::new(sqlstate::DUPLICATE_TABLE, "circular inheritance not allowed")
+            .with_detail(detail));
     }
     let levels_below = tree.last().map_or(0, |deepest| catalog.ancestors(deepest.oid).count());
     if catalog.ancestors(parent.oid).count() + levels_below >= LEVELS_MAX {
         return refuse(
-            "54001",
+            sqlstate::STATEMENT_TOO_COMPLEX,
             format!("partitions can be nested at most {LEVELS_MAX} levels deep"),
         );
     }
@@ -52,23 +57,26 @@ pub(super) fn check_table(
         .map(|oid| if is_temporary(oid) { "temporary" } else { "permanent" });
     if own != other {
         return refuse(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("cannot attach a {own} relation as partition of {other} relation \"{above}\""),
         );
     }
     let mut row_triggers = table.triggers.iter().filter(|own| own.for_each_row);
     if let Some(own) = row_triggers.find(|own| own.old_table.is_some() || own.new_table.is_some()) {
         return refuse(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!("trigger \"{}\" prevents table \"{name}\" from becoming a partition", own.name),
         );
     }
     if let Some(index) = tree.iter().find_map(|own| own.invalid_index()) {
-        return refuse("55006", format!("index \"{}\" is being built or dropped", index.name));
+        return refuse(
+            sqlstate::OBJECT_IN_USE,
+            format!("index \"{}\" is being built or dropped", index.name),
+        );
     }
     if let Some(extra) = table.columns.iter().find(|own| parent.column_named(&own.name).is_none()) {
         return refuse(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!(
                 "table \"{name}\" contains column \"{}\" not found in parent \"{above}\"",
                 extra.name
@@ -88,7 +96,7 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
         None => format!("child table is missing column \"{name}\""),
         Some(own) if own.ty != wanted.ty => differs("type"),
         Some(own) if collation(own) != collation(wanted) => {
-            return Err(SqlError::new("42P21", differs("collation")));
+            return Err(SqlError::new(sqlstate::COLLATION_MISMATCH, differs("collation")));
         }
         Some(own) if wanted.not_null && !own.not_null => must("be marked NOT NULL"),
         Some(own) => match (&wanted.generated, &own.generated) {
@@ -102,7 +110,7 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
             _ => return Ok(()),
         },
     };
-    Err(SqlError::new("42804", message))
+    Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
 }
 
 /// An existing table must already have its parent's checks.
@@ -114,13 +122,13 @@ pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescripto
                 let message = format!(
                     "constraint \"{name}\" conflicts with non-inherited constraint on child table \"{child}\""
                 );
-                return Err(SqlError::new("42P17", message));
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
             Some((_, own)) if own.sql == wanted.sql && own.not_enforced && !wanted.not_enforced => {
                 let message = format!(
                     "constraint \"{name}\" conflicts with NOT ENFORCED constraint on child table \"{child}\""
                 );
-                return Err(SqlError::new("42P17", message));
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
             Some((_, own)) if own.sql == wanted.sql => continue,
             Some(_) => format!(
@@ -128,7 +136,7 @@ pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescripto
             ),
             None => format!("child table is missing constraint \"{name}\""),
         };
-        return Err(SqlError::new("42804", message));
+        return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
     Ok(())
 }
@@ -144,7 +152,7 @@ pub(super) fn check_bound(
     match (map.strategy, bound) {
         (PartitionStrategy::Hash, PartitionBound::Default) => {
             return Err(SqlError::new(
-                "42P16",
+                sqlstate::INVALID_TABLE_DEFINITION,
                 "a hash-partitioned table may not have a default partition",
             ));
         }
@@ -157,13 +165,13 @@ pub(super) fn check_bound(
             check_range_end(&map, to, "TO")?;
             if map.compare_bounds(from, to).is_ge() {
                 let message = format!("empty range bound specified for partition \"{name}\"");
-                return Err(SqlError::new("42P17", message));
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
             }
         }
         (strategy, _) => {
             let message =
                 format!("invalid bound specification for a {} partition", strategy.name());
-            return Err(SqlError::new("42P16", message));
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
         }
     }
     let Some(other) = map.overlapping(bound).and_then(|oid| catalog.table(oid)) else {
@@ -174,7 +182,7 @@ pub(super) fn check_bound(
         _ => "would overlap",
     };
     Err(SqlError::new(
-        "42P17",
+        sqlstate::INVALID_OBJECT_DEFINITION,
         format!("partition \"{name}\" {clash} partition \"{}\"", other.name),
     ))
 }
@@ -182,11 +190,20 @@ pub(super) fn check_bound(
 fn check_modulus(map: &PartitionMap, modulus: u32, remainder: u32) -> Result<()> {
     let fits = |other: &u32| other.is_multiple_of(modulus) || modulus.is_multiple_of(*other);
     let (sqlstate, message) = if modulus == 0 {
-        ("42P16", "modulus for hash partition must be an integer value greater than zero")
+        (
+            sqlstate::INVALID_TABLE_DEFINITION,
+            "modulus for hash partition must be an integer value greater than zero",
+        )
     } else if remainder >= modulus {
-        ("42P16", "remainder for hash partition must be less than modulus")
+        (
+            sqlstate::INVALID_TABLE_DEFINITION,
+            "remainder for hash partition must be less than modulus",
+        )
     } else if !map.hashes.keys().all(fits) {
-        ("42P17", "every hash partition modulus must be a factor of the next larger modulus")
+        (
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "every hash partition modulus must be a factor of the next larger modulus",
+        )
     } else {
         return Ok(());
     };
@@ -197,10 +214,13 @@ fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> R
     use RangeValue::{Max, Min, Value};
     if values.len() != map.types().len() {
         let message = format!("{clause} must specify exactly one value per partitioning column");
-        return Err(SqlError::new("42P16", message));
+        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
     if values.iter().any(|own| matches!(own, Value(value) if value.is_null())) {
-        return Err(SqlError::new("42P17", "cannot specify NULL in range bound"));
+        return Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "cannot specify NULL in range bound",
+        ));
     }
     for pair in values.windows(2) {
         let word = match pair {
@@ -209,7 +229,7 @@ fn check_range_end(map: &PartitionMap, values: &[RangeValue], clause: &str) -> R
             _ => continue,
         };
         return Err(SqlError::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!("every bound following {word} must also be {word}"),
         ));
     }

@@ -11,7 +11,7 @@ use catalog::table::ROWS_INDEX;
 use catalog::{
     ConstraintDescriptor, ConstraintKind, IndexDescriptor, Oid, Result, TableDescriptor,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 
 /// ALTER INDEX ... ATTACH PARTITION.
@@ -23,21 +23,27 @@ pub fn attach_partition_index(change: &mut CatalogChange, parent: Oid, index: Oi
     let (sqlstate, detail) = if own.parent == Some(parent) {
         return complete_index(change, parent);
     } else if !above.is_partitioned() {
-        ("42809", format!("\"{}\" is not a partitioned index.", wanted.name))
+        (sqlstate::WRONG_OBJECT_TYPE, format!("\"{}\" is not a partitioned index.", wanted.name))
     } else if table.parent() != Some(above.oid) {
         (
-            "55000",
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
             format!(
                 "Index \"{}\" is not an index on any partition of table \"{}\".",
                 own.name, above.name
             ),
         )
     } else if table.indexes.iter().any(|other| other.parent == Some(parent)) {
-        ("55000", format!("Another index is already attached for partition \"{}\".", table.name))
+        (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("Another index is already attached for partition \"{}\".", table.name),
+        )
     } else if own.parent.is_some() {
-        ("55000", format!("Index \"{}\" is already attached to another index.", own.name))
+        (
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("Index \"{}\" is already attached to another index.", own.name),
+        )
     } else if !is_equivalent(&above, &wanted, &table, &own) {
-        ("42P17", "The index definitions do not match.".to_owned())
+        (sqlstate::INVALID_OBJECT_DEFINITION, "The index definitions do not match.".to_owned())
     } else {
         link_index(change, parent, index)?;
         return complete_index(change, parent);
@@ -248,7 +254,7 @@ fn find_index(change: &CatalogChange, oid: Oid) -> Result<(Arc<TableDescriptor>,
     let found = change.catalog.index(oid).map(|(table, index)| (table.clone(), index.clone()));
     found.ok_or_else(|| {
         SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             format!("\"{}\" is not an index", describe::relation_name(change, oid)),
         )
     })
@@ -299,7 +305,7 @@ fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<
             let detail = format!(
                 "{kind} constraints cannot be used when partition keys include expressions."
             );
-            return Err(SqlError::new("0A000", message).with_detail(detail));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
         };
         if index.columns.iter().all(|key| key.column != id) {
             let message =
@@ -308,7 +314,7 @@ fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<
             let detail = format!(
                 "{kind} constraint on table \"{name}\" lacks column \"{column}\" which is part of the partition key."
             );
-            return Err(SqlError::new("0A000", message).with_detail(detail));
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
         }
     }
     Ok(())

@@ -17,7 +17,7 @@ use catalog::collation::column_collation;
 use catalog::index_checks::check_indexable;
 use catalog::partition::{HashVersion, KeyPart, KeySource, PartitionKey, PartitionOf};
 use catalog::{ColumnId, ConstraintDescriptor, IndexExpression, Oid, Result, TableDescriptor};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::schema::{PartitionBound, PartitionStrategy};
 
 const KEY_PARTS_MAX: usize = 32;
@@ -47,7 +47,7 @@ pub fn detach_partition(change: &mut CatalogChange, parent: Oid, table: Oid) -> 
     if change.catalog.table(table).and_then(|own| own.parent()) != Some(parent) {
         let (name, above) = (describe::relation_name(change, table), &above.name);
         let message = format!("relation \"{name}\" is not a partition of relation \"{above}\"");
-        return Err(SqlError::new("42P01", message));
+        return Err(SqlError::new(sqlstate::UNDEFINED_TABLE, message));
     }
     trigger::drop_trigger_clones(change, table, |_| true)?;
     objects::touch_relatives(change, table);
@@ -72,11 +72,11 @@ pub(super) fn set_partition_key(
 ) -> Result<()> {
     if new.parts.len() > KEY_PARTS_MAX {
         let message = format!("cannot partition using more than {KEY_PARTS_MAX} columns");
-        return Err(SqlError::new("54011", message));
+        return Err(SqlError::new(sqlstate::TOO_MANY_COLUMNS, message));
     }
     if new.strategy == PartitionStrategy::List && new.parts.len() > 1 {
         let message = "cannot use \"list\" partition strategy with more than one column";
-        return Err(SqlError::new("42P17", message));
+        return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
     }
     let mut table = change.edit_table(table)?;
     let parts: Vec<KeyPart> =
@@ -106,7 +106,7 @@ fn key_part(
         (None, Some((_, column))) => (KeySource::Column(column.id), column.collation),
         (None, None) => {
             let message = format!("column \"{name}\" named in partition key does not exist");
-            return Err(SqlError::new("42703", message));
+            return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
         }
     };
     let collation = new.collation.filter(|(_, is_declared)| *is_declared).map(|(oid, _)| oid);
@@ -114,8 +114,11 @@ fn key_part(
     let mut columns = part.columns().iter().filter_map(|id| table.column(*id));
     if let Some(column) = columns.find(|column| column.generated.is_some()) {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
-        return Err(SqlError::new("42P17", "cannot use generated column in partition key")
-            .with_detail(detail));
+        return Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "cannot use generated column in partition key",
+        )
+        .with_detail(detail));
     }
     check_indexable(part.ty(table))?;
     let in_force =
@@ -217,7 +220,7 @@ pub(super) fn refuse_only(
     message: impl Into<String>,
 ) -> Result<()> {
     match change.is_only && change.catalog.partitions_of(table).next().is_some() {
-        true => Err(SqlError::new("42P16", message)),
+        true => Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message)),
         false => Ok(()),
     }
 }
@@ -229,7 +232,7 @@ pub(super) fn refuse_inherited(
     message: impl Into<String>,
 ) -> Result<()> {
     match parent.is_some() && !change.is_recursing {
-        true => Err(SqlError::new("42P16", message)),
+        true => Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message)),
         false => Ok(()),
     }
 }
@@ -251,7 +254,7 @@ pub(super) fn refuse_partition_column(
         "cannot {verb} column \"{name}\" because it is part of the partition key of relation \"{}\"",
         keyed.name
     );
-    Err(SqlError::new("42P16", message))
+    Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message))
 }
 
 pub(super) fn partition_oids(change: &CatalogChange, table: Oid) -> Vec<Oid> {

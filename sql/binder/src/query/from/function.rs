@@ -18,7 +18,7 @@ use expr::{BoundFunction, Expr, ResolvedCall};
 use plan::{
     ApplyKind, Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource, one_row,
 };
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Call, ColumnDefItem, Expr as Ast, ExprKind, Ident, JsonKind, Pos, TableAlias};
@@ -176,7 +176,7 @@ fn table_function(
         && let Some(problem) = func.routine.as_ref().and_then(|own| list_problem(own, definitions))
     {
         return Err(binder.error(
-            "42601",
+            sqlstate::SYNTAX_ERROR,
             format!("a column definition list is {problem}"),
             ast.pos,
         ));
@@ -191,16 +191,28 @@ fn table_function(
         }
         ResolvedCall::Set(set) => set,
         ResolvedCall::Aggregate(_) => {
-            return Err(refuse(binder, "aggregate functions", "42803", Clause::From, ast.pos));
+            return Err(refuse(
+                binder,
+                "aggregate functions",
+                sqlstate::GROUPING_ERROR,
+                Clause::From,
+                ast.pos,
+            ));
         }
         ResolvedCall::Window(_) => {
-            return Err(refuse(binder, "window functions", "42P20", Clause::From, ast.pos));
+            return Err(refuse(
+                binder,
+                "window functions",
+                sqlstate::WINDOWING_ERROR,
+                Clause::From,
+                ast.pos,
+            ));
         }
     };
     let set = if set.needs_column_list() {
         if definitions.is_empty() {
             let message = "a column definition list is required for functions returning \"record\"";
-            return Err(SqlError::new("42601", message).at(at));
+            return Err(SqlError::new(sqlstate::SYNTAX_ERROR, message).at(at));
         }
         if function == "unnest" {
             return Err(SqlError::unsupported("a column definition list for unnest").at(at));
@@ -232,7 +244,7 @@ fn record_source(
 ) -> Result<(TableFunctionCall, Vec<Output>, bool)> {
     if *expr.sql_type() != SqlType::Record {
         let message = "a column definition list is only allowed for functions returning \"record\"";
-        return Err(binder.error("42601", message, pos));
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, pos));
     }
     let columns = defined_columns(binder, definitions)?;
     let parts = columns.iter().map(|(name, ty)| Field::new(&**name, ty.clone())).collect();

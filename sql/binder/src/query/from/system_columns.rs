@@ -14,7 +14,7 @@ use core_domain::TxnId;
 use datum::{Datum, SqlType};
 use expr::Expr;
 use plan::{Collation, Field, Rel, RelNode};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Ident, ObjectName, TableAlias};
@@ -184,7 +184,7 @@ fn find_system_column(
         // Programs may rely on `tableoid` meaning the first table.
         if qualifier.is_empty() && name.name != "tableoid" && tables.next().is_some() {
             let message = format!("column reference \"{}\" is ambiguous", name.name);
-            return Err(binder.error("42702", message, name.pos));
+            return Err(binder.error(sqlstate::AMBIGUOUS_COLUMN, message, name.pos));
         }
         let mut own = table.system.iter().copied();
         return Ok(Some((at, relation, own.find(|it| scope.columns[*it].name == name.name))));

@@ -15,7 +15,7 @@ use catalog::deparse::Names;
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, Ctype, Expr};
 use plan::{Collation, Field, SortKey, innermost};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ObjectName, OrderItem, Pos};
@@ -96,7 +96,7 @@ pub(crate) fn find_collation<'a>(
     };
     found.ok_or_else(|| {
         let message = format!("collation \"{name}\" for encoding \"UTF8\" does not exist");
-        binder.error("42704", message, name.pos())
+        binder.error(sqlstate::UNDEFINED_OBJECT, message, name.pos())
     })
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn derived_collation(
 ) -> Result<Option<Oid>> {
     match field.collation {
         Collation::Conflict(..) if field.ty.ty.is_collatable() => {
-            Err(SqlError::new("42P22", message()).with_hint(USE_COLLATE))
+            Err(SqlError::new(sqlstate::INDETERMINATE_COLLATION, message()).with_hint(USE_COLLATE))
         }
         Collation::Explicit(oid) | Collation::Implicit(oid) => Ok(Some(oid)),
         _ => Ok(None),
@@ -147,7 +147,11 @@ fn expect_collatable(binder: &Binder<'_>, ty: &SqlType, pos: Pos) -> Result<()> 
     if ty.is_collatable() {
         return Ok(());
     }
-    Err(binder.error("42804", format!("collations are not supported by type {}", ty.name()), pos))
+    Err(binder.error(
+        sqlstate::DATATYPE_MISMATCH,
+        format!("collations are not supported by type {}", ty.name()),
+        pos,
+    ))
 }
 
 // ---- functions and operators ----
@@ -354,7 +358,7 @@ pub(crate) fn check_recursive_collation(
         "recursive query \"{name}\" column {} has collation \"{base}\" in non-recursive term but collation \"{overall}\" overall",
         at + 1
     );
-    Err(SqlError::new("42P21", message)
+    Err(SqlError::new(sqlstate::COLLATION_MISMATCH, message)
         .with_hint("Use the COLLATE clause to set the collation of the non-recursive term."))
 }
 
@@ -369,11 +373,14 @@ fn single(binder: &Binder<'_>, collation: &Collation, purpose: &str) -> Result<O
         Collation::Mismatch(a, b) => Err(mismatch(binder, "explicit", a, b)),
         Collation::Conflict(..) => {
             let message = format!("could not determine which collation to use for {purpose}");
-            Err(SqlError::new("42P22", message).with_hint(USE_COLLATE))
+            Err(SqlError::new(sqlstate::INDETERMINATE_COLLATION, message).with_hint(USE_COLLATE))
         }
         // Another session may have dropped the collation of a temporary table's column.
         Collation::Implicit(oid) if binder.context.catalog.collation(oid).is_none() => {
-            Err(SqlError::new("42704", format!("collation with OID {oid} does not exist")))
+            Err(SqlError::new(
+                sqlstate::UNDEFINED_OBJECT,
+                format!("collation with OID {oid} does not exist"),
+            ))
         }
         _ => Ok(collation.oid().unwrap_or(DEFAULT_COLLATION)),
     }
@@ -402,7 +409,7 @@ fn is_stored_text(binder: &Binder<'_>) -> bool {
 fn mismatch(binder: &Binder<'_>, kind: &str, a: Oid, b: Oid) -> SqlError {
     let (a, b) = (collation_name(binder, a), collation_name(binder, b));
     SqlError::new(
-        "42P21",
+        sqlstate::COLLATION_MISMATCH,
         format!("collation mismatch between {kind} collations \"{a}\" and \"{b}\""),
     )
 }

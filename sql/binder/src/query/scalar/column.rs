@@ -6,6 +6,7 @@ use crate::scope::{Presence, ScopeTable, Witnesses, make_outer};
 use crate::state::Binder;
 use expr::Expr;
 use plan::Collation;
+use sql_error::sqlstate;
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Ident, Pos};
@@ -25,7 +26,12 @@ pub(super) fn bind_column(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<Ex
                 return Ok(system);
             }
             let message = format!("column \"{}\" does not exist", name.name);
-            Err(suggest_column(binder, binder.error("42703", message, pos), None, &name.name))
+            Err(suggest_column(
+                binder,
+                binder.error(sqlstate::UNDEFINED_COLUMN, message, pos),
+                None,
+                &name.name,
+            ))
         }
         [qualifier @ .., name] => {
             if let Some(found) = qualified_column(binder, qualifier, name)? {
@@ -33,7 +39,7 @@ pub(super) fn bind_column(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<Ex
             }
             Err(no_table(binder, qualifier))
         }
-        [] => Err(binder.error("42601", "a name without parts", pos)),
+        [] => Err(binder.error(sqlstate::SYNTAX_ERROR, "a name without parts", pos)),
     }
 }
 
@@ -52,7 +58,7 @@ fn bare_column(binder: &mut Binder<'_>, name: &Ident) -> Result<Option<Expr>> {
         let Some(first) = hits.next() else { continue };
         if hits.next().is_some() {
             let message = format!("column reference \"{}\" is ambiguous", name.name);
-            return Err(binder.error("42702", message, name.pos));
+            return Err(binder.error(sqlstate::AMBIGUOUS_COLUMN, message, name.pos));
         }
         return Ok(Some(read_column(binder, index, first, name.pos)));
     }
@@ -82,12 +88,12 @@ fn qualified_column(
             let table = binder.levels[index].scope.table_named(qualifier);
             let alias = table.map_or("", |t| t.alias.as_str());
             let message = format!("column {alias}.{} does not exist", name.name);
-            let error = binder.error("42703", message, qualifier[0].pos);
+            let error = binder.error(sqlstate::UNDEFINED_COLUMN, message, qualifier[0].pos);
             return Err(suggest_column(binder, error, Some(alias), &name.name));
         };
         if hits.next().is_some() {
             let message = format!("column reference \"{}\" is ambiguous", name.name);
-            return Err(binder.error("42702", message, qualifier[0].pos));
+            return Err(binder.error(sqlstate::AMBIGUOUS_COLUMN, message, qualifier[0].pos));
         }
         return Ok(Some(read_column(binder, index, first, qualifier[0].pos)));
     }
@@ -105,17 +111,21 @@ pub(crate) fn no_table(binder: &Binder<'_>, qualifier: &[Ident]) -> sql_error::S
     if let Some(ScopeTable { alias, .. }) = tables.find(is_renamed) {
         let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
         return binder
-            .error("42P01", message, pos)
+            .error(sqlstate::UNDEFINED_TABLE, message, pos)
             .with_hint(format!("Perhaps you meant to reference the table alias \"{alias}\"."));
     }
-    binder.error("42P01", format!("missing FROM-clause entry for table \"{name}\""), pos)
+    binder.error(
+        sqlstate::UNDEFINED_TABLE,
+        format!("missing FROM-clause entry for table \"{name}\""),
+        pos,
+    )
 }
 
 fn blocked(binder: &Binder<'_>, qualifier: &[Ident]) -> sql_error::SqlError {
     let name = qualifier.last().map_or("", |p| p.name.as_str());
     let message = format!("invalid reference to FROM-clause entry for table \"{name}\"");
     binder
-        .error("42P10", message, qualifier[0].pos)
+        .error(sqlstate::INVALID_COLUMN_REFERENCE, message, qualifier[0].pos)
         .with_detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference.")
 }
 

@@ -13,7 +13,7 @@ use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::resolve::ImplicitCast;
 use expr::{ArgPattern, CallOptions, CoercionContext, Expr, Resolver};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Call, Expr as Ast};
@@ -46,7 +46,7 @@ pub(super) fn with_defined_cast(
             "This code runs as a role that does not trust the owner of function \"{}\".",
             routine.name
         );
-        return Err(SqlError::new("42501", message)
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message)
             .with_detail(detail)
             .with_hint("Call the function by its name."));
     }

@@ -18,7 +18,7 @@ use catalog::routine::RoutineDescriptor;
 use catalog::snapshot::search_guard::SearchGuard;
 use datum::{ColumnType, SqlType};
 use expr::{ArgPattern, CoercionContext, Comparison, Expr, Resolver};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, ObjectName, Operator, Pos};
@@ -119,7 +119,7 @@ pub(super) fn quantified_array(
             })
         }
         _ => Err(binder.error(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             "op ANY/ALL (array) requires operator to yield boolean",
             op.pos,
         )),

@@ -20,7 +20,7 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType, TextOrder};
 use expr::{BoundFunction, CallOptions, CoercionContext, Expr, Position, ResolvedCall};
 use plan::{AggregateCall, Collation, Field, Rel, RelNode, innermost};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Expr as Ast, Pos};
 use syntax::options::SetOperator;
@@ -468,7 +468,10 @@ pub(super) fn needs_bytes(function: &BoundFunction) -> Option<&'static str> {
 }
 
 pub(crate) fn not_supported_for(what: &str) -> SqlError {
-    SqlError::new("0A000", format!("nondeterministic collations are not supported for {what}"))
+    SqlError::new(
+        sqlstate::FEATURE_NOT_SUPPORTED,
+        format!("nondeterministic collations are not supported for {what}"),
+    )
 }
 
 /// Whether its result depends only on which texts in its first two arguments are equal.

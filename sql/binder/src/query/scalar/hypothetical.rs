@@ -17,7 +17,7 @@ use crate::state::Binder;
 use datum::{Datum, SqlType};
 use expr::{CallOptions, Comparison, Expr, ResolvedCall};
 use plan::AggregateCall;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, OrderItem, Pos};
 
@@ -55,11 +55,11 @@ pub(super) fn hypothetical_rank(
     }
     if call.over.is_some() {
         let message = format!("OVER is not supported for ordered-set aggregate {name}");
-        return Err(binder.error("0A000", message, pos));
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, pos));
     }
     if call.args.len() != call.within_group.len() {
         let message = format!("function {name} needs one argument for each ordering column");
-        return Err(binder.error("42883", message, pos));
+        return Err(binder.error(sqlstate::UNDEFINED_FUNCTION, message, pos));
     }
     Ok(Some(collated(binder, |b| rank_by_counts(b, call, pos))?.0))
 }

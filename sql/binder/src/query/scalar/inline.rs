@@ -22,7 +22,7 @@ use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
 use plan::{Field, Rel, RelNode, SetCall};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::mem::take;
 use std::sync::atomic::Ordering;
 use syntax::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};
@@ -240,7 +240,16 @@ fn in_body<'a, T>(
         (from_base, locking, collation, policies);
     match body {
         Ok(Some(_)) => body,
-        Err(ref error) if matches!(error.sqlstate.as_str(), "57014" | "57P01" | "54001") => body,
+        Err(ref error)
+            if matches!(
+                error.sqlstate.as_str(),
+                sqlstate::QUERY_CANCELED
+                    | sqlstate::ADMIN_SHUTDOWN
+                    | sqlstate::STATEMENT_TOO_COMPLEX
+            ) =>
+        {
+            body
+        }
         Ok(None) | Err(_) => {
             (binder.found.uses, binder.found.needed) = (before.0, before.1);
             binder.writes.truncate(before.2);

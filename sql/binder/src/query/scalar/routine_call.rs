@@ -23,7 +23,7 @@ use expr::{
     Position, ResolvedCall, Resolver, RoutineForm, Volatility,
 };
 use plan::{CallPlan, OutColumn, Plan, Planned, Tag};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, Ident, ObjectName, Pos};
@@ -116,7 +116,12 @@ pub(super) fn call_defined(
     args: Vec<Expr>,
     symbol: Option<Pos>,
 ) -> Result<Expr> {
-    let unfit = || SqlError::new("42804", format!("{} does not take these types", routine.name));
+    let unfit = || {
+        SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("{} does not take these types", routine.name),
+        )
+    };
     let options = CallOptions { variadic: true, ..CallOptions::default() };
     let placement = choose(&routine.name, &[routine], None, &args, &options)?.ok_or_else(unfit)?;
     let filled = fill(binder, routine, &placement, &args)?;
@@ -138,7 +143,9 @@ fn implementation_call(
     result: &ColumnType,
     at: Option<u32>,
 ) -> Result<Expr> {
-    let gone = || SqlError::new("XX000", format!("the function of {} is gone", routine.name));
+    let gone = || {
+        SqlError::new(sqlstate::INTERNAL_ERROR, format!("the function of {} is gone", routine.name))
+    };
     let call = match routine.implementation() {
         None => return through_text(binder, args.pop().ok_or_else(gone)?, result, at),
         Some(FunctionRef::Routine(oid)) => {
@@ -184,7 +191,7 @@ pub(super) fn resolve_routine(
     if routine.is_procedure() {
         let message = format!("{} is a procedure", spelled(call, args));
         return Err(binder
-            .error("42809", message, pos)
+            .error(sqlstate::WRONG_OBJECT_TYPE, message, pos)
             .with_hint("To call a procedure, use CALL."));
     }
     if options.within_group > 0 {
@@ -192,7 +199,7 @@ pub(super) fn resolve_routine(
             "{} is not an ordered-set aggregate, so it cannot have WITHIN GROUP",
             call.name
         );
-        return Err(binder.error("42809", message, pos));
+        return Err(binder.error(sqlstate::WRONG_OBJECT_TYPE, message, pos));
     }
     let filled = fill(binder, routine, &placement, args)?;
     binder.note(|notes| {
@@ -315,7 +322,10 @@ fn arrange(
         _ if ty.is_polymorphic() => {
             Ok(Resolver::concrete_type(&pattern(ty), &declared, &actual)?.into())
         }
-        _ => Err(SqlError::new("0A000", "trigger functions can only be called as triggers")),
+        _ => Err(SqlError::new(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "trigger functions can only be called as triggers",
+        )),
     };
     let mut args = Vec::with_capacity(passed.len());
     for (parameter, given) in passed.iter().zip(given) {
@@ -386,7 +396,7 @@ fn bind_step(
     };
     let unfit = || {
         SqlError::new(
-            "42804",
+            sqlstate::DATATYPE_MISMATCH,
             format!("a function of aggregate {} does not take these types", aggregate.name),
         )
     };
@@ -405,7 +415,11 @@ pub(crate) fn call_statement(binder: &mut Binder<'_>, call: &Call) -> Result<Pla
     binder.push_level(Scope::default(), Clause::Call);
     let bound = call::call_args(binder, &call.args);
     if !binder.pop_level().subqueries.is_empty() {
-        return Err(binder.error("0A000", "cannot use subquery in CALL argument", pos));
+        return Err(binder.error(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot use subquery in CALL argument",
+            pos,
+        ));
     }
     let (args, names) = bound?;
     let options = CallOptions { names, variadic: call.variadic, ..CallOptions::at(binder.at(pos)) };
@@ -413,14 +427,14 @@ pub(crate) fn call_statement(binder: &mut Binder<'_>, call: &Call) -> Result<Pla
     let placement = match choose(&call.name.to_string(), &routines, None, &args, &options)? {
         Some(placement) if routines[placement.overload].is_procedure() => placement,
         None if !Resolver::exists(call.name.name()) => {
-            return Err(binder.error("42883", format!("procedure {} does not exist", spelled(call, &args)), pos).with_hint(
+            return Err(binder.error(sqlstate::UNDEFINED_FUNCTION, format!("procedure {} does not exist", spelled(call, &args)), pos).with_hint(
                 "No procedure matches the given name and argument types. You might need to add explicit type casts.",
             ));
         }
         _ => {
             let message = format!("{} is not a procedure", spelled(call, &args));
             return Err(binder
-                .error("42809", message, pos)
+                .error(sqlstate::WRONG_OBJECT_TYPE, message, pos)
                 .with_hint("To call a function, use SELECT."));
         }
     };
@@ -464,10 +478,13 @@ pub(crate) fn do_statement(
     match language {
         None | Some("plpgsql") => Ok(planned(Plan::Do(body.into()), Tag("DO"))),
         Some(name @ ("sql" | "c" | "internal")) => Err(SqlError::new(
-            "0A000",
+            sqlstate::FEATURE_NOT_SUPPORTED,
             format!("language \"{name}\" does not support inline code execution"),
         )),
-        Some(name) => Err(SqlError::new("42704", format!("language \"{name}\" does not exist"))),
+        Some(name) => Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("language \"{name}\" does not exist"),
+        )),
     }
 }
 

@@ -7,6 +7,7 @@ use catalog::{Oid, TableDescriptor};
 use datum::ColumnType;
 use expr::Expr;
 use plan::Collation;
+use sql_error::sqlstate;
 use syntax::Result;
 
 /// A column of a table that is being made, as its expressions see it.
@@ -54,7 +55,7 @@ pub(crate) fn expr_without_subquery(
     let bound = bound?;
     if !level.subqueries.is_empty() {
         let message = format!("cannot use subquery in {}", clause.name().trim_end_matches('s'));
-        return Err(binder.error("0A000", message, ast.pos));
+        return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, ast.pos));
     }
     Ok(bound)
 }

@@ -15,7 +15,7 @@ use catalog::routine::RoutineDescriptor;
 use datum::{ColumnType, SqlType};
 use expr::{BoundCast, CoercionContext, EvalContext, Expr, ParamTypes, Position, Resolver};
 use plan::{Collation, Field};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, Pos, Stmt};
@@ -143,7 +143,11 @@ pub(super) fn bind_parameter(binder: &mut Binder<'_>, number: usize, pos: Pos) -
             let value = read_variable(binder, &all, number - 1, pos)?;
             Ok(with_current_fields(binder, value))
         }
-        Some(_) => Err(binder.error("42P02", format!("there is no parameter ${number}"), pos)),
+        Some(_) => Err(binder.error(
+            sqlstate::UNDEFINED_PARAMETER,
+            format!("there is no parameter ${number}"),
+            pos,
+        )),
     }
 }
 
@@ -154,10 +158,10 @@ pub(super) fn column_or_variable(
 ) -> Result<Expr> {
     let Some(variable) = bind_variable(binder, parts).transpose() else {
         return bind_column(binder, parts).or_else(|error| match error.sqlstate.as_str() {
-            "42703" if matches!(parts, [only] if only.name == "system_user") => {
+            sqlstate::UNDEFINED_COLUMN if matches!(parts, [only] if only.name == "system_user") => {
                 system_user(binder, pos)
             }
-            "42703" => computed_column(binder, parts, pos).ok_or(error),
+            sqlstate::UNDEFINED_COLUMN => computed_column(binder, parts, pos).ok_or(error),
             _ => Err(error),
         });
     };
@@ -166,11 +170,22 @@ pub(super) fn column_or_variable(
         return variable;
     }
     match bind_column(binder, parts) {
-        Err(error) if matches!(error.sqlstate.as_str(), "42703" | "42P01") => variable,
+        Err(error)
+            if matches!(
+                error.sqlstate.as_str(),
+                sqlstate::UNDEFINED_COLUMN | sqlstate::UNDEFINED_TABLE
+            ) =>
+        {
+            variable
+        }
         Ok(_) if conflict == VariableConflict::Error && variable.is_ok() => {
             let name = Vec::from_iter(parts.iter().map(|part| part.name.as_str())).join(".");
             Err(binder
-                .error("42702", format!("column reference \"{name}\" is ambiguous"), pos)
+                .error(
+                    sqlstate::AMBIGUOUS_COLUMN,
+                    format!("column reference \"{name}\" is ambiguous"),
+                    pos,
+                )
                 .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
         }
         column => column,
@@ -211,7 +226,7 @@ pub(super) fn bind_variable(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<
     let value = if is_added { with_current_fields(binder, value) } else { value };
     let Ok(mut value) = binder.resolver.field(value, &field.name, None) else {
         let message = format!("record \"{}\" has no field \"{}\"", name.name, field.name);
-        return Err(SqlError::new("42703", message));
+        return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
     };
     if let Expr::Field { record, index, .. } = &mut value {
         let of_row = Collation::of_column(record.ty(), None);
@@ -335,8 +350,11 @@ fn fields_of_row(binder: &Binder<'_>, row: &Expr) -> Result<Option<Vec<(String, 
 }
 
 fn not_assigned(record: &Ident) -> SqlError {
-    SqlError::new("55000", format!("record \"{}\" is not assigned yet", record.name))
-        .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
+    SqlError::new(
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        format!("record \"{}\" is not assigned yet", record.name),
+    )
+    .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")
 }
 
 /// The input parameters of a function in language SQL. `types` has those of all its parameters.

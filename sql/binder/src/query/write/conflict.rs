@@ -14,7 +14,7 @@ use datum::Category;
 use expr::Expr;
 use plan::conditions::{is_same, only_if};
 use plan::{ConflictAction, OnConflict, UndecidedArbiters, implies};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{
     Assignment, ConflictTarget, Expr as Ast, Ident, Insert, OnConflictClause, TableAlias,
@@ -48,7 +48,7 @@ pub(super) fn on_conflict(
     if arbiters.is_none() {
         let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
         return Err(binder
-            .error("42601", message, clause.pos)
+            .error(sqlstate::SYNTAX_ERROR, message, clause.pos)
             .with_hint("For example, ON CONFLICT (column_name)."));
     }
     if arbiters
@@ -58,7 +58,7 @@ pub(super) fn on_conflict(
         .any(|index| !index.exclusion.is_empty())
     {
         return Err(SqlError::new(
-            "42809",
+            sqlstate::WRONG_OBJECT_TYPE,
             "ON CONFLICT DO UPDATE not supported with exclusion constraints",
         ));
     }
@@ -107,11 +107,11 @@ fn named_arbiter(binder: &mut Binder<'_>, name: &Ident, target: &Target) -> Resu
         let (constraint, relation) = (&name.name, target.name());
         let message =
             format!("constraint \"{constraint}\" for table \"{relation}\" does not exist");
-        return Err(binder.error("42704", message, name.pos));
+        return Err(binder.error(sqlstate::UNDEFINED_OBJECT, message, name.pos));
     };
     let Some(index) = constraint.index().and_then(|oid| table.index(oid)) else {
         let message = "constraint in ON CONFLICT clause has no associated index";
-        return Err(binder.error("42809", message, name.pos));
+        return Err(binder.error(sqlstate::WRONG_OBJECT_TYPE, message, name.pos));
     };
     binder.note(|notes| notes.constraints.push(constraint.oid));
     binder.need_each(Privileges::SELECT, table.oid, &table.index_ordinals(index));
@@ -133,7 +133,11 @@ fn inferred_arbiters(
     let level = binder.pop_level();
     let (wanted, known) = (wanted?, known?.map(Expr::into_conjuncts).unwrap_or_default());
     if let Some(subquery) = level.subqueries.first() {
-        return Err(binder.error("0A000", "cannot use subquery in index predicate", subquery.pos));
+        return Err(binder.error(
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot use subquery in index predicate",
+            subquery.pos,
+        ));
     }
     let has_parameters =
         known.iter().any(|term| term.any(&mut |part| matches!(part, Expr::Param { .. })));

@@ -8,7 +8,7 @@ use crate::query::scalar::bind_expr;
 use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr, Subscript};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Ident, Indirection, Pos, Subscript as AstSubscript};
 
@@ -49,7 +49,7 @@ pub(super) fn assign_part(
 ) -> Result<Expr> {
     if nesting(&whole) + part.path.len() > NESTING_MAX {
         let message = format!("too many assignments to parts of column \"{}\"", part.name);
-        return Err(binder.error("54000", message, part.pos));
+        return Err(binder.error(sqlstate::PROGRAM_LIMIT_EXCEEDED, message, part.pos));
     }
     let ty = whole.ty().clone();
     let changed = binder.deeper(|b| match part.path {
@@ -65,7 +65,7 @@ pub(super) fn no_default(binder: &Binder<'_>, part: Part<'_>) -> SqlError {
         [Indirection::Field(_), ..] => "a subfield",
         _ => "an array element",
     };
-    binder.error("0A000", format!("cannot set {what} to DEFAULT"), part.pos)
+    binder.error(sqlstate::FEATURE_NOT_SUPPORTED, format!("cannot set {what} to DEFAULT"), part.pos)
 }
 
 fn assign_field(
@@ -78,8 +78,10 @@ fn assign_field(
     let Some((index, ty)) = field_of(whole.ty(), name) else {
         let (field, column, ty) = (&name.name, part.name, whole.ty().name());
         let (sqlstate, why) = match whole.sql_type().composite() {
-            Some(_) => ("42703", format!("there is no such column in data type {ty}")),
-            None => ("42804", format!("its type {ty} is not a composite type")),
+            Some(_) => {
+                (sqlstate::UNDEFINED_COLUMN, format!("there is no such column in data type {ty}"))
+            }
+            None => (sqlstate::DATATYPE_MISMATCH, format!("its type {ty} is not a composite type")),
         };
         let message =
             format!("cannot assign to field \"{field}\" of column \"{column}\" because {why}");
@@ -164,7 +166,7 @@ fn part_value(
         let message =
             format!("{expected} type {} but expression is of type {}", ty.ty, value.sql_type());
         return Err(binder
-            .error("42804", message, pos)
+            .error(sqlstate::DATATYPE_MISMATCH, message, pos)
             .with_hint("You will need to rewrite or cast the expression."));
     }
     Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)

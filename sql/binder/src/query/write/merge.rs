@@ -29,7 +29,7 @@ use expr::{Comparison, Expr};
 use plan::conditions::only_if;
 use plan::optimize::Plans;
 use plan::{Field, MergeAction, MergeOp, Planned, Rel, Returning, Tag, WriteOp, WritePlan};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
 use syntax::Result;
 use syntax::ast::{
@@ -66,7 +66,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     };
     if let Some(kind) = kind {
         let message = format!("cannot execute MERGE on relation \"{}\"", relation.name());
-        return Err(SqlError::new("0A000", message)
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
             .with_detail(format!("This operation is not supported for {kind}.")));
     }
     let target = write_target(binder, &merge.table, Command::Update)?;
@@ -174,8 +174,11 @@ fn merge_join(
     stored.rel = readable(binder, stored.rel, &target.table, false)?;
     let called = &stored.scope.tables[0].alias;
     if source.scope.tables.iter().any(|table| table.alias == *called) {
-        return Err(SqlError::new("42712", format!("name \"{called}\" specified more than once"))
-            .with_detail("The name is used both as MERGE target table and data source."));
+        return Err(SqlError::new(
+            sqlstate::DUPLICATE_ALIAS,
+            format!("name \"{called}\" specified more than once"),
+        )
+        .with_detail("The name is used both as MERGE target table and data source."));
     }
     check_aliases(&source.scope, &stored.scope)?;
     let start = source.rel.width();

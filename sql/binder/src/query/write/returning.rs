@@ -15,6 +15,7 @@ use catalog::TableDescriptor;
 use datum::SqlType;
 use expr::Expr;
 use plan::{Collation, Field, Rel, RelNode, Returning};
+use sql_error::sqlstate;
 use syntax::Result;
 use syntax::ast::{Call, Ident, Pos, ReturningClause};
 
@@ -85,7 +86,7 @@ fn version_names(
     for Ident { name, pos } in clause.aliases.iter().flatten() {
         if taken.contains(&name.as_str()) {
             let message = format!("table name \"{name}\" specified more than once");
-            return Err(binder.error("42712", message, *pos));
+            return Err(binder.error(sqlstate::DUPLICATE_ALIAS, message, *pos));
         }
         taken.push(name);
     }

@@ -24,7 +24,7 @@ use crate::state::Binder;
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
 use expr::Expr;
 use plan::{Field, Rel, RelNode, RowCheck};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::Result;
@@ -109,7 +109,7 @@ impl Target {
                 let (name, view) = (&view.columns[column].name, &view.descriptor.name);
                 let message =
                     format!("cannot {} column \"{name}\" of view \"{view}\"", self.command.verb());
-                SqlError::new("0A000", message).with_detail(
+                SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(
                     "View columns that are not columns of their base relation are not updatable.",
                 )
             })
@@ -166,7 +166,10 @@ pub(crate) fn write_target(
     }
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let Stmt::Query(query) = &*statement.ast else {
-        return Err(SqlError::new("XX000", format!("view \"{}\" is not a query", view.name)));
+        return Err(SqlError::new(
+            sqlstate::INTERNAL_ERROR,
+            format!("view \"{}\" is not a query", view.name),
+        ));
     };
     let around = binder.view.replace(view.clone());
     let target =
@@ -241,7 +244,7 @@ pub(super) fn written_column(
     (0..target.width()).find(|at| target.column_name(*at) == name.name).ok_or_else(|| {
         let (column, view) = (&name.name, target.name());
         let message = format!("column \"{column}\" of relation \"{view}\" does not exist");
-        binder.error("42703", message, name.pos)
+        binder.error(sqlstate::UNDEFINED_COLUMN, message, name.pos)
     })
 }
 
@@ -402,8 +405,11 @@ impl Command {
     }
 
     fn not_updatable(self, view: &ViewDescriptor, why: &str) -> SqlError {
-        SqlError::new("55000", format!("cannot {} view \"{}\"", self.verb(), view.name))
-            .with_detail(why)
+        SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            format!("cannot {} view \"{}\"", self.verb(), view.name),
+        )
+        .with_detail(why)
     }
 }
 

@@ -27,7 +27,7 @@ use datum::Datum;
 use locks::IntervalLocks;
 use plan::access::inverted::Interval;
 use sql_base::memory::Kept;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -296,11 +296,14 @@ impl Checker<'_> {
     ) -> SqlError {
         let (table, name) = (&self.code.table, self.code.constraint_name(&self.index.index));
         let [own, other] = [row, other].map(|row| self.key_text(&row.values));
-        SqlError::new("23P01", format!("{failure} exclusion constraint \"{name}\""))
-            .with_detail(format!("Key {own} conflicts with {other_is} {other}."))
-            .showing(column_ids(table, table.ordinals(self.index.index.key_columns())))
-            .with_table(&self.code.schema_name, &table.name)
-            .with_constraint(name)
+        SqlError::new(
+            sqlstate::EXCLUSION_VIOLATION,
+            format!("{failure} exclusion constraint \"{name}\""),
+        )
+        .with_detail(format!("Key {own} conflicts with {other_is} {other}."))
+        .showing(column_ids(table, table.ordinals(self.index.index.key_columns())))
+        .with_table(&self.code.schema_name, &table.name)
+        .with_constraint(name)
     }
 
     /// `(room, during)=(1, [1,5))`.

@@ -16,7 +16,7 @@ use core_domain::{Key, LockMode};
 use datum::Datum;
 use plan::Check;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
 
@@ -102,7 +102,11 @@ impl<'a> Modifier<'a> {
     ) -> SqlResult<Option<Stored>> {
         let Some(change) = self.before_update(leaf, change).await? else { return Ok(None) };
         if !routing::admits(self.ctx, leaf, &change.new)? {
-            return Err(SqlError::new("0A000", "invalid ON UPDATE specification").with_detail(
+            return Err(SqlError::new(
+                sqlstate::FEATURE_NOT_SUPPORTED,
+                "invalid ON UPDATE specification",
+            )
+            .with_detail(
                 "The result tuple would appear in a different partition than the original tuple.",
             ));
         }

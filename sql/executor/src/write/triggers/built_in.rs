@@ -7,7 +7,7 @@ use catalog::trigger::TriggerDescriptor;
 use datum::search::Config;
 use datum::{Datum, SqlType};
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
 pub(super) fn call(
@@ -37,7 +37,7 @@ fn suppress_redundant_update(trigger: &TriggerDescriptor, event: Event) -> SqlRe
         _ => "for each row",
     };
     Err(SqlError::new(
-        "39P01",
+        sqlstate::TRIGGER_PROTOCOL_VIOLATED,
         format!("suppress_redundant_updates_trigger: must be called {misuse}"),
     ))
 }
@@ -49,7 +49,12 @@ fn update_tsvector(
     config_of: fn(&str, &TableDescriptor, &[Datum]) -> SqlResult<Config>,
 ) -> SqlResult<Row> {
     let table = &on.code.table;
-    let misuse = |what: &str| SqlError::new("39P01", format!("tsvector_update_trigger: {what}"));
+    let misuse = |what: &str| {
+        SqlError::new(
+            sqlstate::TRIGGER_PROTOCOL_VIOLATED,
+            format!("tsvector_update_trigger: {what}"),
+        )
+    };
     let Some(mut new) = event.new.filter(|_| trigger.timing == TriggerTiming::Before) else {
         return Err(misuse("must be fired BEFORE INSERT or UPDATE, for each row"));
     };
@@ -75,7 +80,7 @@ fn update_tsvector(
 fn named_config(name: &str, _: &TableDescriptor, _: &[Datum]) -> SqlResult<Config> {
     if !name.contains('.') {
         let message = format!("text search configuration name \"{name}\" must be schema-qualified");
-        return Err(SqlError::new("22023", message));
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
     Ok(Config::parse(name)?)
 }
@@ -83,9 +88,10 @@ fn named_config(name: &str, _: &TableDescriptor, _: &[Datum]) -> SqlResult<Confi
 fn config_in_column(name: &str, table: &TableDescriptor, row: &[Datum]) -> SqlResult<Config> {
     match row[column(table, "configuration column", name, &[SqlType::Regconfig], "regconfig")?] {
         Datum::Oid(oid) => Ok(Config::from_oid(oid)?),
-        _ => {
-            Err(SqlError::new("22004", format!("configuration column \"{name}\" must not be null")))
-        }
+        _ => Err(SqlError::new(
+            sqlstate::NULL_VALUE_NOT_ALLOWED,
+            format!("configuration column \"{name}\" must not be null"),
+        )),
     }
 }
 
@@ -99,9 +105,13 @@ fn column(
 ) -> SqlResult<usize> {
     match table.column_named(name) {
         Some((ordinal, column)) if types.contains(&column.ty.ty) => Ok(ordinal),
-        Some(_) => {
-            Err(SqlError::new("42804", format!("column \"{name}\" is not of {type_name} type")))
-        }
-        None => Err(SqlError::new("42703", format!("{role} \"{name}\" does not exist"))),
+        Some(_) => Err(SqlError::new(
+            sqlstate::DATATYPE_MISMATCH,
+            format!("column \"{name}\" is not of {type_name} type"),
+        )),
+        None => Err(SqlError::new(
+            sqlstate::UNDEFINED_COLUMN,
+            format!("{role} \"{name}\" does not exist"),
+        )),
     }
 }

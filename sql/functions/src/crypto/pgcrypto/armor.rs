@@ -8,7 +8,7 @@ use datum::Datum;
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// Of the data in one line of 76 characters.
 const LINE_BYTES: usize = 57;
@@ -36,7 +36,10 @@ fn armor(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     if args.len() == 3 {
         let (keys, values) = (array(args, 1)?, array(args, 2)?);
         if keys.dims.len() > 1 || values.dims.len() > 1 || keys.len() != values.len() {
-            return Err(SqlError::new("2202E", "mismatched array dimensions"));
+            return Err(SqlError::new(
+                sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "mismatched array dimensions",
+            ));
         }
         for (key, value) in keys.items.iter().zip(&values.items) {
             let (key, value) = (header_part(key, "key")?, header_part(value, "value")?);
@@ -61,7 +64,7 @@ fn header_part<'a>(item: &'a Datum, noun: &str) -> Result<&'a str> {
     let forbidden = match item.as_str() {
         None => {
             return Err(SqlError::new(
-                "22004",
+                sqlstate::NULL_VALUE_NOT_ALLOWED,
                 format!("null value not allowed for header {noun}"),
             ));
         }

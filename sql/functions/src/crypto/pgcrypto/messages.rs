@@ -18,7 +18,7 @@ use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
 use sha1::{Digest as _, Sha1};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::borrow::Cow;
 
 /// The header of the packet that holds the hash.
@@ -203,7 +203,10 @@ fn plain_text(literal: &[u8], options: &Options, call: &Invocation<'_>) -> EvalR
     match std::str::from_utf8(reader.0).ok().filter(|plain| !plain.contains('\0')) {
         Some(plain) if options.converts_line_ends => Ok(plain.replace("\r\n", "\n").into()),
         Some(plain) => Ok(plain.into()),
-        None => Err(SqlError::new("22021", "invalid byte sequence for encoding \"UTF8\"")),
+        None => Err(SqlError::new(
+            sqlstate::CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\"",
+        )),
     }
 }
 

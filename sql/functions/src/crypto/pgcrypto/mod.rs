@@ -25,7 +25,7 @@ mod raw;
 mod session_key;
 
 use expr::registry::Registry;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The data that a library gets between two checks for cancellation. A multiple of every cipher's block.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -41,7 +41,7 @@ pub(crate) fn register(r: &mut Registry) {
 
 /// 39000, which pgcrypto raises for nearly every failure.
 fn failure(message: impl Into<String>) -> SqlError {
-    SqlError::new("39000", message)
+    SqlError::new(sqlstate::EXTERNAL_ROUTINE_INVOCATION_EXCEPTION, message)
 }
 
 /// One error for all that can be wrong with a message, so that it tells an attacker nothing about the plain text.

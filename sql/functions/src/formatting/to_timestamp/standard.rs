@@ -8,7 +8,7 @@ use datum::blanks::TrimBlanks;
 use datum::datetime::{self, MICROS_PER_SECOND};
 use expr::Result;
 use metering::Metered;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 const SEPARATORS: &str = "-./,':; ";
 /// The largest time zone offset, in seconds.
@@ -49,7 +49,10 @@ impl StandardTemplate {
         let found = self.fields(input)?;
         let offset = i32::try_from(found.offset().unwrap_or(0)).ok();
         let offset = offset.filter(|offset| offset.abs() <= OFFSET_MAX).ok_or_else(|| {
-            SqlError::new("22009", format!("time zone displacement out of range: \"{input}\""))
+            SqlError::new(
+                sqlstate::INVALID_TIME_ZONE_DISPLACEMENT,
+                format!("time zone displacement out of range: \"{input}\""),
+            )
         })?;
         let timestamp = || -> Result<i64> {
             let local = datetime::date_to_timestamp(found.date(input)?)?;
@@ -116,5 +119,5 @@ fn too_short() -> SqlError {
 }
 
 fn invalid(message: impl Into<String>) -> SqlError {
-    SqlError::new("22007", message)
+    SqlError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
 }

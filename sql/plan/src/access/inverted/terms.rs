@@ -15,6 +15,7 @@ use datum::{Datum, SqlType, memcmp};
 use expr::trigram::{self, Trigram};
 use expr::work::STEP;
 use expr::{EvalContext, Result};
+use sql_error::sqlstate;
 
 pub(super) type Term = Vec<u8>;
 
@@ -52,7 +53,7 @@ pub fn terms_of(
         }
         _ => {
             return Err(sql_error::SqlError::new(
-                "XX000",
+                sqlstate::INTERNAL_ERROR,
                 format!("a value of type {ty} has no {class:?} terms"),
             ));
         }

@@ -12,7 +12,7 @@ use core_domain::{
     ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
     StatementMode, TableId, Timestamp, TxnOptions, WaitPolicy,
 };
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -37,7 +37,10 @@ impl StatisticsService {
             return Ok(());
         }
         let Ok(written) = timeout(WRITE_TIMEOUT, self.write(&analysis)).await else {
-            return Err(SqlError::new("58030", "the system range did not answer in time"));
+            return Err(SqlError::new(
+                sqlstate::IO_ERROR,
+                "the system range did not answer in time",
+            ));
         };
         written?;
         self.cache.install(analysis);

@@ -29,7 +29,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use datum::SqlType;
 use plan::{DdlPlan, Plan, Planned, RelationUse};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
@@ -411,7 +411,10 @@ impl<'a> Comparison<'a> {
 }
 
 pub(super) fn concurrent_schema_change() -> SqlError {
-    SqlError::new("40001", "could not serialize access due to a concurrent schema change")
+    SqlError::new(
+        sqlstate::SERIALIZATION_FAILURE,
+        "could not serialize access due to a concurrent schema change",
+    )
 }
 
 /// Whether the object is in the shared catalog.

@@ -10,7 +10,7 @@ use arrow::record_batch::RecordBatch;
 use core_domain::NodeId;
 use parking_lot::Mutex;
 use sql_base::memory;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -61,7 +61,10 @@ impl Inbox {
         let state = &mut *self.state.lock();
         state.is_stalled |= is_stalled;
         if state.open.get(&address.sender) != Some(&address.page) {
-            return Err(SqlError::new("08P01", "rows of a distributed query are out of order"));
+            return Err(SqlError::new(
+                sqlstate::PROTOCOL_VIOLATION,
+                "rows of a distributed query are out of order",
+            ));
         }
         rows.into_iter().try_for_each(|rows| state.spool.push(rows)).map_err(into_sql)?;
         match end {

@@ -17,7 +17,7 @@ use datum::TypeContext;
 use executor::profile::Actual;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 
 /// The classes of SQLSTATEs that are about a node, and not about the query or its rows.
@@ -132,7 +132,8 @@ pub(super) struct Failure {
 
 impl Failure {
     pub fn unreachable(node: NodeId, reason: &str) -> Self {
-        let error = SqlError::new("58030", format!("node {} does not answer: {reason}", node.0));
+        let error =
+            SqlError::new(sqlstate::IO_ERROR, format!("node {} does not answer: {reason}", node.0));
         Self { error, culprit: Some(node) }
     }
 

@@ -26,7 +26,7 @@ use expr::{Expr, OwnedContext};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use plan::physical::{Division, Exchange, Node, Op, Routing};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -276,7 +276,8 @@ impl Participant {
 
     /// Ends its tasks, and frees its rows.
     pub(super) fn stop(&self) {
-        let error = SqlError::new("57014", "the run of a distributed query has ended");
+        let error =
+            SqlError::new(sqlstate::QUERY_CANCELED, "the run of a distributed query has ended");
         self.fail(error.clone().into());
         let running = self.running.lock().take();
         drop(running);

@@ -9,7 +9,7 @@ use expr::EvalContext;
 use plan::physical::{Node, Op};
 use plan::stack::with_stack;
 use sha2::{Digest, Sha256};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
 /// A copy of the operator that needs no session, with the same inputs. `None` if there can be none.
@@ -80,7 +80,12 @@ impl SentPlan {
     /// # Errors
     /// 55000 if those differ from the coordinator's.
     pub fn decode(&self, catalog: &Catalog) -> SqlResult<Arc<Node>> {
-        let differs = || SqlError::new("55000", "this node has another definition of a table");
+        let differs = || {
+            SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "this node has another definition of a table",
+            )
+        };
         let link = |op: &mut Op| {
             if let Op::Read(read) = op {
                 let table = catalog.table(read.table.oid).ok_or_else(differs)?;

@@ -11,7 +11,7 @@ use executor::execution::ExecContext;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use plan::physical::Node;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -155,5 +155,8 @@ impl Runs {
 }
 
 fn unknown_run() -> SqlError {
-    SqlError::new("55000", "this node has no such run of a distributed query")
+    SqlError::new(
+        sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+        "this node has no such run of a distributed query",
+    )
 }

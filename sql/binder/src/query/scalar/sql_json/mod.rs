@@ -16,6 +16,7 @@ use expr::sql_json::{self, ItemType};
 use expr::{CallOptions, CoercionContext, Expr};
 use path::json_path_call;
 use plan::Collation;
+use sql_error::sqlstate;
 use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, JsonCall, JsonFormat, JsonKind, Pos};
 use table::misplaced_json_table;
@@ -36,7 +37,11 @@ pub(super) fn json_call(
     let has_clause = call.filter.is_some() || call.over.is_some();
     if !call.within_group.is_empty() || (has_clause && !is_aggregate) {
         let name = call.name.name().to_ascii_uppercase();
-        return Err(binder.error("42601", format!("syntax error after {name}()"), pos));
+        return Err(binder.error(
+            sqlstate::SYNTAX_ERROR,
+            format!("syntax error after {name}()"),
+            pos,
+        ));
     }
     // The result does not have the collation of the arguments.
     let (expr, _) = collated(binder, |b| match json.kind {
@@ -72,7 +77,7 @@ fn json_predicate(
         ty if is_string(&ty) => json_cast(binder, value, SqlType::Text)?,
         ty => {
             let message = format!("cannot use type {} in IS JSON predicate", ty.name());
-            return Err(binder.error("42804", message, ast.pos));
+            return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
         }
     };
     Ok(sql_json::is_json(value, item, json.has_unique_keys))
@@ -84,7 +89,7 @@ fn json_serialize(binder: &mut Binder<'_>, ast: &Ast, json: &JsonCall, pos: Pos)
     if !is_string(&to.ty) && to.ty != SqlType::Bytea {
         let name = to.ty.name();
         let message = format!("cannot use type {name} in RETURNING clause of JSON_SERIALIZE()");
-        let error = binder.error("42804", message, pos);
+        let error = binder.error(sqlstate::DATATYPE_MISMATCH, message, pos);
         return Err(error.with_hint("Try returning a string type or bytea."));
     }
     json_output(binder, value, Some(to), pos)
@@ -110,7 +115,11 @@ fn json_aggregate(binder: &mut Binder<'_>, call: &Call, json: &JsonCall, pos: Po
     if matches!(json.kind, JsonKind::ArrayAgg { is_of_query: true })
         && binder.level().scope.columns.len() != 1
     {
-        return Err(binder.error("42601", "subquery must return only one column", pos));
+        return Err(binder.error(
+            sqlstate::SYNTAX_ERROR,
+            "subquery must return only one column",
+            pos,
+        ));
     }
     let was = binder.level().in_aggregate;
     binder.level().in_aggregate |= call.over.is_none();
@@ -150,14 +159,14 @@ fn json_input(binder: &mut Binder<'_>, ast: &Ast, format: JsonFormat) -> Result<
         SqlType::Bytea => utf8_conversion(binder, "convert_from", value, ast.pos)?,
         _ if format == JsonFormat::Utf8 => {
             let message = "JSON ENCODING clause is only allowed for bytea input type";
-            return Err(binder.error("42804", message, ast.pos));
+            return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
         }
         SqlType::Json | SqlType::Jsonb => return Ok(value),
         ty if is_string(&ty) => value,
         _ => {
             let how = if format == JsonFormat::Json { "explicit" } else { "implicit" };
             let message = format!("cannot use non-string types with {how} FORMAT JSON clause");
-            return Err(binder.error("42804", message, ast.pos));
+            return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
         }
     };
     json_cast(binder, text, SqlType::Json)
@@ -196,7 +205,7 @@ fn json_type(
         JsonFormat::Json if !holds_json => "cannot use JSON format with non-string output types",
         _ => return Ok(ty),
     };
-    Err(binder.error("0A000", message, name.pos))
+    Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, name.pos))
 }
 
 /// Converts json or jsonb to the type after RETURNING.

@@ -8,7 +8,7 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::sql_json::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
 use expr::{CoercionContext, Expr};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use syntax::Result;
 use syntax::ast::{Call, Expr as Ast, JsonCall, JsonClauses, JsonFallback, JsonFormat, Pos};
 
@@ -36,7 +36,7 @@ pub(super) fn json_path_call(
         && *format != JsonFormat::Unspecified
     {
         let message = "cannot specify FORMAT JSON in RETURNING clause of JSON_VALUE()";
-        return Err(binder.error("42601", message, name.pos));
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, name.pos));
     }
     let document = json_document(binder, call, json)?;
     let path = json_path(binder, &call.args[1].value)?;
@@ -61,7 +61,7 @@ fn json_path(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
     if !binder.resolver.can_coerce(path.sql_type(), &SqlType::Jsonpath, CoercionContext::Explicit) {
         let name = path.sql_type().name();
         let message = format!("JSON path expression must be of type jsonpath, not of type {name}");
-        return Err(binder.error("42804", message, ast.pos));
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
     }
     json_cast(binder, path, SqlType::Jsonpath)
 }
@@ -97,7 +97,7 @@ pub(super) fn json_path_result(
     };
     if options.omits_quotes && options.wrapper != Wrapper::Without {
         let message = "SQL/JSON QUOTES behavior must not be specified when WITH WRAPPER is used";
-        return Err(binder.error("42601", message, pos));
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, pos));
     }
     let base = ColumnType::new(ty.ty.clone(), ty.typmod);
     let defaults = [
@@ -141,7 +141,7 @@ fn json_fallback(
             PathFunction::Value => "ERROR, NULL, or DEFAULT expression",
             PathFunction::Query => "ERROR, NULL, EMPTY ARRAY, EMPTY OBJECT, or DEFAULT expression",
         };
-        let error = binder.error("42601", format!("invalid {clause} behavior"), pos);
+        let error = binder.error(sqlstate::SYNTAX_ERROR, format!("invalid {clause} behavior"), pos);
         return Err(error.with_detail(format!("Only {allowed} is allowed here.")));
     }
     let Some(ast) = default.map(|at| &call.args[at].value) else { return Ok(None) };
@@ -149,7 +149,7 @@ fn json_fallback(
     // Aggregates, window calls, sets and subqueries are columns by now, too.
     if value.any(&mut |part| matches!(part, Expr::Column { .. } | Expr::OuterColumn { .. })) {
         let message = "can only specify a constant, non-aggregate function, or operator expression for DEFAULT";
-        return Err(binder.error("42804", message, ast.pos));
+        return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
     }
     // An explicit cast would cut a string that is too long.
     let is_text = is_string(&to.ty) || matches!(to.ty, SqlType::Bit | SqlType::Varbit);

@@ -9,13 +9,13 @@ use datum::{ColumnType, SqlType};
 use expr::Expr;
 use expr::sql_json::{Behavior, table_function};
 use plan::{Field, Rel, RelNode, SetCall, TableFunctionCall, TableFunctionSource};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::HashSet;
 use syntax::Result;
 use syntax::ast::{Call, JsonCall, JsonKind, JsonRows, Pos};
 
 pub(crate) fn misplaced_json_table(binder: &Binder<'_>, pos: Pos) -> SqlError {
-    binder.error("42601", "JSON_TABLE must be an item of FROM by itself", pos)
+    binder.error(sqlstate::SYNTAX_ERROR, "JSON_TABLE must be an item of FROM by itself", pos)
 }
 
 pub(crate) fn json_table(
@@ -34,9 +34,11 @@ pub(crate) fn json_table(
         Some(own) if own.behavior == Behavior::EmptyArray => false,
         Some(own) if own.behavior == Behavior::Error => true,
         Some(own) => {
-            return Err(binder.error("42601", "invalid ON ERROR behavior", own.pos).with_detail(
-                "Only EMPTY [ ARRAY ] or ERROR is allowed in the top-level ON ERROR clause.",
-            ));
+            return Err(binder
+                .error(sqlstate::SYNTAX_ERROR, "invalid ON ERROR behavior", own.pos)
+                .with_detail(
+                    "Only EMPTY [ ARRAY ] or ERROR is allowed in the top-level ON ERROR clause.",
+                ));
         }
     };
     let mut levels = Vec::new();
@@ -64,12 +66,12 @@ fn check_json_names(binder: &Binder<'_>, levels: &[(&JsonRows, usize)]) -> Resul
         for name in rows.name.iter().chain(rows.columns.iter().map(|column| &column.name)) {
             if !names.insert(name.name.as_str()) {
                 let message = format!("duplicate JSON_TABLE column or path name: {}", name.name);
-                return Err(binder.error("42712", message, name.pos));
+                return Err(binder.error(sqlstate::DUPLICATE_ALIAS, message, name.pos));
             }
         }
         if let Some(second) = rows.columns.iter().filter(|own| own.value.is_none()).nth(1) {
             let message = "only one FOR ORDINALITY column is allowed";
-            return Err(binder.error("42601", message, second.name.pos));
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, message, second.name.pos));
         }
     }
     Ok(())
