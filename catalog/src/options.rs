@@ -62,7 +62,7 @@ fn value_kind(name: &str) -> Option<ValueKind> {
 
 /// What the parser checks in a table's `WITH (...)`.
 pub const TABLE_OPTIONS: syntax::TableOptionRules = syntax::TableOptionRules {
-    check_value: |name, value| Ok(check_option_value(name, value)?),
+    check_value: |name, value| check_option_value(name, value),
     has_effect,
 };
 

@@ -5,7 +5,6 @@
 
 use crate::channel::Frame;
 use crate::connection::Connection;
-use crate::rows::sql_error;
 use datum::Encoding;
 use sql::SqlError;
 

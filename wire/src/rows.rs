@@ -75,7 +75,7 @@ impl Outgoing {
             }
             index += 1;
         });
-        if let Some(error) = written.err().or(failure.map(sql_error)) {
+        if let Some(error) = written.err().or(failure) {
             self.bytes.truncate(mark - 1);
             return Err(error);
         }

@@ -63,7 +63,7 @@ pub struct Holders<'a> {
 }
 
 pub fn holders(catalog: &Catalog, oids: impl IntoIterator<Item = Oid>) -> Holders<'_> {
-    Holders { catalog: catalog, oids: oids.into_iter().collect() }
+    Holders { catalog, oids: oids.into_iter().collect() }
 }
 
 /// The tables, views, types and routines of a database. It visits those of all databases.
@@ -93,7 +93,7 @@ pub fn containing(catalog: &Catalog, types: impl IntoIterator<Item = Oid>) -> Ho
             open.extend(referrers(catalog, Reference::Type(oid)));
         }
     }
-    Holders { catalog: catalog, oids: found }
+    Holders { catalog, oids: found }
 }
 
 /// The holders with a definition that may have one of `names`, as an identifier or inside a string.
@@ -111,7 +111,7 @@ pub fn mentioning<'c, 'n>(
         let from = catalog.references.words.range((word, Oid::MIN, None)..);
         found.extend(from.take_while(|(own, ..)| *own == word).map(|(_, holder, _)| *holder));
     }
-    Holders { catalog: catalog, oids: found }
+    Holders { catalog, oids: found }
 }
 
 impl<'a> Holders<'a> {

@@ -92,9 +92,9 @@ fn create_table_refuses_as_postgresql_does() {
     let int = |name: &str| column(name, SqlType::Int4);
     let refused = |new: NewTable| {
         let error = f.refuse(|c| create_table(c, new));
-        (error.sqlstate, error.message)
+        (error.sqlstate.clone(), error.message.clone())
     };
-    let is = |sqlstate: &'static str, message: &str| (sqlstate, message.to_owned());
+    let is = |sqlstate: &'static str, message: &str| (sqlstate.to_owned(), message.to_owned());
     assert_eq!(
         refused(table("album", vec![int("a")])),
         is("42P07", "relation \"album\" already exists")
@@ -137,12 +137,12 @@ fn foreign_keys_need_a_unique_target_of_a_comparable_type() {
         new.referenced_columns = referenced.iter().map(|c| (*c).to_owned()).collect();
         let error =
             f.refuse(|c| schema_changes::table::foreign_key::add_foreign_key(c, album, new));
-        (error.sqlstate, error.message, error.detail)
+        (error.sqlstate.clone(), error.message.clone(), error.detail.clone())
     };
     assert_eq!(
         refused(&["title"], &["name"]),
         (
-            "42830",
+            "42830".to_owned(),
             "there is no unique constraint matching given keys for referenced table \"artist\""
                 .to_owned(),
             None
@@ -151,7 +151,7 @@ fn foreign_keys_need_a_unique_target_of_a_comparable_type() {
     assert_eq!(
         refused(&["title"], &[]),
         (
-            "42804",
+            "42804".to_owned(),
             "foreign key constraint \"album_title_fkey\" cannot be implemented".to_owned(),
             Some(
                 "Key columns \"title\" and \"artist_id\" are of incompatible types: text and \
@@ -242,7 +242,7 @@ fn sequence_limits_are_checked() {
             options,
             owned_by: None,
         };
-        f.refuse(|c| sequence::create_sequence(c, new)).message
+        f.refuse(|c| sequence::create_sequence(c, new)).message.clone()
     };
     let options = SequenceOptions::default;
     assert_eq!(

@@ -112,7 +112,7 @@ fn bind_once(
         (true, true) => ValuesFirst::None,
     };
     planned.param_modifiers = params.take_modifiers();
-    planned.params = params.finish().map_err(SqlError::from)?;
+    planned.params = params.finish()?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.is_volatile_query = is_volatile_query(&mut planned.plan);
     planned.cursor_variable = statement.cursor_variable();
@@ -134,7 +134,7 @@ fn bind_once(
 pub fn constant(ty: &SqlType, text: &str, context: &BindContext<'_>) -> Result<Datum> {
     let facts = BindFacts { context, is_stored_text: AtomicBool::default() };
     let eval = EvalContext::new(context.types, &facts);
-    Ok(::expr::cast::parse_input(&ColumnType::plain(ty.clone()), text, &eval)?)
+    ::expr::cast::parse_input(&ColumnType::plain(ty.clone()), text, &eval)
 }
 
 /// Whether the statement is one that may read the past.

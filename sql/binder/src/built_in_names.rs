@@ -6,7 +6,6 @@ use catalog::shadowing::NameScope;
 use catalog::{Oid, SystemSchema};
 use expr::FunctionDef;
 use expr::resolve::BuiltIns;
-use sql_error::SqlError;
 use std::sync::Arc;
 
 /// A name as a client has written it.

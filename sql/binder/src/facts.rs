@@ -60,8 +60,8 @@ impl ObjectNames for BindFacts<'_> {
             return Ok(());
         };
         let BindContext { rights, catalog, .. } = self.context;
-        let usable = rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-        usable
+
+        rights.require(Privileges::USAGE, Securable::Schema(schema), catalog)
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {

@@ -187,7 +187,7 @@ impl<'a> Binder<'a> {
         };
         let usable =
             self.context.rights.require(Privileges::USAGE, Securable::Schema(schema), catalog);
-        usable.map_err(|error| SqlError::from(error).at(self.at(name.pos())))
+        usable.map_err(|error| error.at(self.at(name.pos())))
     }
 
     pub(crate) fn check_database(&self, name: &ObjectName) -> Result<()> {

@@ -174,5 +174,5 @@ pub(crate) fn resolve_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Opt
         return Ok(Some(ty));
     }
     let found = scope.resolve_type(name.schema(), name.name());
-    found.map_err(|error| SqlError::from(error).at(binder.at(name.pos())))
+    found.map_err(|error| error.at(binder.at(name.pos())))
 }

@@ -434,7 +434,10 @@ mod tests {
         records.push(b"\x80\n\x81\n");
         assert!(records.advance().unwrap());
         assert_eq!(records.field(0), Some("€".as_bytes()));
-        assert_eq!((records.advance().unwrap_err().sqlstate, records.line()), ("22P05", 2));
+        assert_eq!(
+            (records.advance().unwrap_err().sqlstate.as_str(), records.line()),
+            ("22P05", 2)
+        );
     }
 
     #[test]

@@ -362,7 +362,7 @@ impl Cursor {
     /// version of a row that an index has found.
     pub fn admits(&self, key: &Key, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
         if let Some(recheck) = &self.recheck {
-            return Ok(recheck.condition.holds(row, eval)?);
+            return recheck.condition.holds(row, eval);
         }
         let Some(index) = self.index else { return Ok(true) };
         let Some(entry) = self.code.indexes[index].entry(row, key, eval)?.map(|own| own.key) else {
@@ -718,5 +718,5 @@ pub(crate) fn pinned_key(
     eval: &EvalContext<'_>,
 ) -> SqlResult<Option<Key>> {
     let Access::PkGet { key } = access else { return Ok(None) };
-    Ok(KeyValues { keys: code.row_keys.keys(), row: &[], eval }.key(key)?)
+    KeyValues { keys: code.row_keys.keys(), row: &[], eval }.key(key)
 }

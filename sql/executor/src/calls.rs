@@ -51,7 +51,7 @@ pub async fn evaluate(
     ctx: &ExecContext,
 ) -> SqlResult<Datum> {
     if !ctx.calls_routines || !expr.calls_routine() {
-        return Ok(expr.eval(row, eval)?);
+        return expr.eval(row, eval);
     }
     evaluate_in(expr, &mut InStatement { row, eval, ctx }).await
 }
@@ -271,7 +271,7 @@ struct InStatement<'a> {
 
 impl Caller for InStatement<'_> {
     fn value(&mut self, expr: &Expr) -> SqlResult<Datum> {
-        Ok(expr.eval(self.row, self.eval)?)
+        expr.eval(self.row, self.eval)
     }
 
     fn call<'a>(

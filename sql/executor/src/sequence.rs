@@ -251,7 +251,7 @@ impl Sequences {
                     values.push_back(value);
                     state = next;
                 }
-                Err(error) if values.is_empty() => return Err(error.into()),
+                Err(error) if values.is_empty() => return Err(error),
                 Err(_) => break,
             }
         }

@@ -144,7 +144,7 @@ impl TableCode {
     }
 
     pub fn view<'v>(&self, value: &'v [u8]) -> SqlResult<RowView<'v>> {
-        Ok(RowView::new(value)?)
+        RowView::new(value)
     }
 
     /// A column's place in a stored row.
@@ -266,7 +266,7 @@ impl IndexCode {
     }
 
     fn covers(&self, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
-        self.predicate.as_ref().map_or(Ok(true), |predicate| Ok(predicate.holds(row, eval)?))
+        self.predicate.as_ref().map_or(Ok(true), |predicate| predicate.holds(row, eval))
     }
 
     /// The entry that a writer adds for a new row.
@@ -389,7 +389,7 @@ fn plan_text(sql: &str, catalog: &Catalog, table: &TableDescriptor) -> SqlResult
     let [statement] = statements.as_slice() else {
         return Err(SqlError::internal("one statement became several"));
     };
-    with_bind_context(catalog, table, |context| Ok(binder::bind(statement, context)?))
+    with_bind_context(catalog, table, |context| binder::bind(statement, context))
 }
 
 /// Binds stored text of `table`, which depends on no session.
@@ -471,7 +471,7 @@ impl TableCodes {
 
 pub fn row_key(code: &TableCode, key: &[Datum]) -> SqlResult<Key> {
     if !code.row_keys.is_hidden() {
-        return Ok(code.row_keys.of_values(key)?);
+        return code.row_keys.of_values(key);
     }
     match key {
         [Datum::Int8(id)] => Ok(code.row_keys.hidden(*id)),

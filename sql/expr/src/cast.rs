@@ -203,7 +203,7 @@ impl BoundCast {
         if self.to.typmod < 0 || value.is_null() {
             return Ok(value);
         }
-        Ok(datum::typmod::apply(value, &self.to, self.explicit)?)
+        datum::typmod::apply(value, &self.to, self.explicit)
     }
 
     pub fn volatility(&self) -> Volatility {

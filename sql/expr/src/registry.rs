@@ -23,7 +23,6 @@ use crate::tree::{
 use crate::window::WindowFunction;
 use datum::search::Config;
 use datum::{JsonPath, Since, SqlType};
-use sql_error::SqlError;
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
 

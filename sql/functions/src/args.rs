@@ -7,7 +7,6 @@ use datum::{
 };
 use expr::Result;
 use metering::Metered;
-use sql_error::SqlError;
 use std::sync::Arc;
 
 pub(crate) fn mismatch<T>(args: &[Datum]) -> Result<T> {

@@ -30,7 +30,7 @@ pub(crate) fn register(r: &mut Registry) {
         let step = interval(args, 2)?;
         series(timestamp(args, 0)?, timestamp(args, 1)?, step, Datum::Timestamp, |t| {
             call.ctx.charge(STEP)?;
-            Ok(datetime::timestamp_add(t, step)?)
+            datetime::timestamp_add(t, step)
         })
     });
     r.volatility(Volatility::Stable);
@@ -38,7 +38,7 @@ pub(crate) fn register(r: &mut Registry) {
         let (step, zone) = (interval(args, 2)?, &call.ctx.types.timezone);
         series(timestamptz(args, 0)?, timestamptz(args, 1)?, step, Datum::Timestamptz, |t| {
             call.ctx.charge(STEP)?;
-            Ok(datetime::timestamptz_add(t, step, zone)?)
+            datetime::timestamptz_add(t, step, zone)
         })
     });
     r.volatility(Volatility::Immutable);
@@ -92,7 +92,7 @@ pub(crate) fn register_late(r: &mut Registry) {
             (interval(args, 2)?, TimeZone::parse_abbreviation_first(text(args, 3)?)?);
         series(timestamptz(args, 0)?, timestamptz(args, 1)?, step, Datum::Timestamptz, |t| {
             call.ctx.charge(STEP)?;
-            Ok(datetime::timestamptz_add(t, step, &zone)?)
+            datetime::timestamptz_add(t, step, &zone)
         })
     });
 }

@@ -195,7 +195,7 @@ fn zone_of_literal(name: &str) -> Result<TimeZone> {
     {
         return Ok(TimeZone::Fixed(offset));
     }
-    Ok(TimeZone::parse_abbreviation_first(name)?)
+    TimeZone::parse_abbreviation_first(name)
 }
 
 fn register_makers(r: &mut Registry) {
@@ -301,9 +301,7 @@ fn make_time(hour: i32, minute: i32, second: f64) -> Result<i64> {
 fn make_timestamp(args: &[Datum]) -> Result<i64> {
     let date = make_date(int4(args, 0)?, int4(args, 1)?, int4(args, 2)?)?;
     let time = make_time(int4(args, 3)?, int4(args, 4)?, float8(args, 5)?)?;
-    Ok(datetime::checked_timestamp(
-        i128::from(datetime::date_to_timestamp(date)?) + i128::from(time),
-    )?)
+    datetime::checked_timestamp(i128::from(datetime::date_to_timestamp(date)?) + i128::from(time))
 }
 
 fn make_interval(args: &[Datum], _: &Invocation<'_>) -> EvalResult {

@@ -80,7 +80,7 @@ pub(crate) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
 pub(crate) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
     let (types, params) = (TypeContext::default(), ParamTypes::default());
     let eval = EvalContext::new(&types, &NoSession);
-    Ok(Resolver::new(&eval, &params).compare(op, left, right, None)?)
+    Resolver::new(&eval, &params).compare(op, left, right, None)
 }
 
 /// LIMIT plus OFFSET, without overflow. A NULL makes it larger than any table.
@@ -98,7 +98,7 @@ pub(crate) fn count_with_offset(limit: &Expr, offset: Option<&Expr>) -> Result<E
     let (types, params) = (TypeContext::default(), ParamTypes::default());
     let eval = EvalContext::new(&types, &NoSession);
     let resolver = Resolver::new(&eval, &params);
-    Ok(resolver.resolve_operator("+", Some(capped(limit)), capped(offset), Position::default())?)
+    resolver.resolve_operator("+", Some(capped(limit)), capped(offset), Position::default())
 }
 
 /// `left = right`, without the casts that only made two integers equally wide.

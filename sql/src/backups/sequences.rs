@@ -33,7 +33,7 @@ pub(super) fn state_in(snapshot: &Snapshot, sequence: Oid) -> SqlResult<Sequence
             format!("the backup has no value for sequence {sequence}"),
         )
     })?;
-    Ok(SequenceState::decode(state)?)
+    SequenceState::decode(state)
 }
 
 /// Writes the values in the transaction of `ctx`, whose catalog has the restored objects.

@@ -184,7 +184,7 @@ impl TableOutput {
     fn text(&self, value: &Datum, ty: &SqlType, eval: &EvalContext<'_>) -> SqlResult<String> {
         let lookup =
             |ty: &SqlType, oid: u32| reg_name_in(&self.catalog, self.database, &[], ty, oid);
-        Ok(expr::cast::output_text(&datum::reg::with_names(value, ty, &lookup), ty, eval)?)
+        expr::cast::output_text(&datum::reg::with_names(value, ty, &lookup), ty, eval)
     }
 }
 

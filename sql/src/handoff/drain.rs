@@ -559,7 +559,7 @@ fn decide(code: Arc<TableCode>, hint: &Hint, key: &Key, meeting: Meeting) -> Sql
         Ok(Verdict::Merged(row)) => {
             (Some(row), by_hint(hint.written_ms.max(theirs_ms)), "merged", None)
         }
-        Err(error) => (theirs.clone(), None, "refused", Some(error.message)),
+        Err(error) => (theirs.clone(), None, "refused", Some(error.message.clone())),
     };
     let strategy = resolution.as_ref().map(|known| known.strategy);
     let names = (strategy.map_or("none", |strategy| strategy.name()), outcome);

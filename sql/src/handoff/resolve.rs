@@ -80,15 +80,13 @@ pub(crate) async fn resolve_conflict(
 /// A resolution shows the row, and may insert, update or delete it.
 fn authorize(row: &Key, actor: Actor, catalog: &Catalog) -> SqlResult<()> {
     let Some(table) = row.table().and_then(|id| catalog.table_by_storage(id)) else {
-        return Ok(actor
-            .rights(0, catalog)
-            .require_superuser("close a conflict whose table is gone")?);
+        return actor.rights(0, catalog).require_superuser("close a conflict whose table is gone");
     };
     let (rights, object) = (actor.rights(table.database, catalog), Securable::Relation(table.oid));
     let changes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
     match rights.reads_row(row, catalog) && rights.privileges(object, catalog).contains(changes) {
         true => Ok(()),
-        false => Err(catalog::permission_denied(object, catalog).into()),
+        false => Err(catalog::permission_denied(object, catalog)),
     }
 }
 

@@ -12,7 +12,7 @@ pub(crate) struct Options(pub Vec<(String, String)>);
 
 impl Options {
     pub fn flag(&mut self, name: &str, default: bool) -> SqlResult<bool> {
-        self.take(name).map_or(Ok(default), |value| Ok(boolean_option(name, &value)?))
+        self.take(name).map_or(Ok(default), |value| boolean_option(name, &value))
     }
 
     /// NONE is `None`.

@@ -150,9 +150,9 @@ fn authorize_subscriber(
     }
     // SELECT, because errors show the values of rows.
     let needed = [Privileges::SELECT, Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE];
-    Ok(needed
+    needed
         .into_iter()
-        .try_for_each(|own| rights.require(own, Securable::Relation(table.oid), catalog))?)
+        .try_for_each(|own| rights.require(own, Securable::Relation(table.oid), catalog))
 }
 
 /// For consumers with `origin = none`. A trigger may write to any published table.

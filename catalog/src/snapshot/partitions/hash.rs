@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_table_of_format_7_keeps_its_routing_and_a_new_one_routes_as_postgresql() {
-        let ty = ColumnType::plain(SqlType::array_of(SqlType::Int4));
+        let ty = datum::ColumnType::plain(SqlType::array_of(SqlType::Int4));
         let first_of_two = |version| {
             Vec::from_iter((1..=8).filter(|n| {
                 let key =

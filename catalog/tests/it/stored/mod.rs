@@ -121,7 +121,7 @@ fn a_damaged_record_is_refused_by_its_key() {
         let error = Catalog::load([(key(TABLE), Value::copy_from_slice(value))]).unwrap_err();
         assert_eq!(error.sqlstate, "XX001");
         assert!(error.message.contains(TABLE), "{error}");
-        error.message
+        error.message.clone()
     };
     for file in VERSIONS {
         let value = &parse(file)[&key(TABLE)];

@@ -44,8 +44,8 @@ fn utf16_without_a_byte_order_mark_is_named_even_in_a_header() {
         let mut records = Records::new(options, vec!["id".into()]);
         records.push(data);
         let error = records.advance().unwrap_err();
-        assert_eq!((error.sqlstate, records.line()), ("22021", 1));
-        assert!(error.hint.unwrap().contains("UTF-16"));
+        assert_eq!((error.sqlstate.as_str(), records.line()), ("22021", 1));
+        assert!(error.hint.clone().unwrap().contains("UTF-16"));
     }
 }
 

@@ -104,8 +104,7 @@ impl Authorizer<'_> {
                 return Err(catalog::permission_denied(
                     Securable::Relation(relation),
                     self.catalog,
-                )
-                .into());
+                ));
             }
         }
         Ok(())
@@ -174,11 +173,11 @@ impl Authorizer<'_> {
     }
 
     fn require(&self, any_of: Privileges, object: Securable) -> Result<()> {
-        Ok(self.rights.require(any_of, object, self.catalog)?)
+        self.rights.require(any_of, object, self.catalog)
     }
 
     fn require_owner(&self, object: Securable) -> Result<()> {
-        Ok(self.rights.require_owner(object, self.catalog)?)
+        self.rights.require_owner(object, self.catalog)
     }
 
     /// It must own the object, or have MAINTAIN on the table.

@@ -11,11 +11,7 @@ impl Authorizer<'_> {
     pub(super) fn change_publication(&self, change: &PublicationChange) -> Result<()> {
         use PublicationChange as C;
         let may_create = |rights: &Rights| {
-            Ok(rights.require(
-                Privileges::CREATE,
-                Securable::Database(self.database),
-                self.catalog,
-            )?)
+            rights.require(Privileges::CREATE, Securable::Database(self.database), self.catalog)
         };
         match change {
             C::Create { has_all_tables: true, .. } => {

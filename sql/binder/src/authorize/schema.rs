@@ -8,7 +8,6 @@ use plan::{
 use schema_changes::{
     AutoIncrement, NewColumn, NewForeignKey, NewRange, NewTable, NewTypeKind, TypeChange,
 };
-use sql_error::SqlError;
 use std::collections::HashSet;
 use syntax::Result;
 use syntax::options::ObjectKind;
@@ -330,11 +329,11 @@ impl Authorizer<'_> {
     pub(super) fn may_own_in(&self, to: Oid, schema: Oid) -> Result<()> {
         self.require_member(to)?;
         let schema = Securable::Schema(schema);
-        Ok(Rights::of(to, self.database, self.catalog).require(
+        Rights::of(to, self.database, self.catalog).require(
             Privileges::CREATE,
             schema,
             self.catalog,
-        )?)
+        )
     }
 
     fn reference(&self, key: &NewForeignKey) -> Result<()> {
@@ -349,9 +348,7 @@ impl Authorizer<'_> {
         match self.rights.has_on_columns(Privileges::REFERENCES, table.oid, &columns, self.catalog)
         {
             true => Ok(()),
-            false => {
-                Err(catalog::permission_denied(Securable::Relation(table.oid), self.catalog).into())
-            }
+            false => Err(catalog::permission_denied(Securable::Relation(table.oid), self.catalog)),
         }
     }
 

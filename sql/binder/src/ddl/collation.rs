@@ -119,7 +119,7 @@ fn drop_collations(
         match find_collation(binder, name) {
             Ok(own) => collations.push(own.oid),
             Err(error) if if_exists && error.sqlstate == sqlstate::INVALID_SCHEMA_NAME => {
-                missing.push(error.message)
+                missing.push(error.message.clone())
             }
             Err(error) if if_exists && error.sqlstate == sqlstate::UNDEFINED_OBJECT => {
                 missing.push(format!("collation \"{name}\" does not exist"))

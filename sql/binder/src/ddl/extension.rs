@@ -36,7 +36,7 @@ pub(super) fn extension_statement(
                 }
                 match extension_oid(binder, name) {
                     Ok(oid) => extensions.push(oid),
-                    Err(error) if *if_exists => missing.push(error.message),
+                    Err(error) if *if_exists => missing.push(error.message.clone()),
                     Err(error) => return Err(error),
                 }
             }

@@ -150,7 +150,7 @@ fn bound_value(
         );
         return Err(binder.error(sqlstate::DATATYPE_MISMATCH, message, ast.pos));
     }
-    Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
+    binder.resolver.coerce(value, ty, CoercionContext::Assignment)
 }
 
 pub(super) fn no_inherit_on_partitioned(table: &str) -> SqlError {

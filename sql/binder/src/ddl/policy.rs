@@ -106,7 +106,7 @@ fn policy_expression(
     // The stored form fails to bind if it nests too deeply.
     let definition = Definition { sql: &sql, context: Context::Policy(table) };
     check_definition(binder.context.catalog, binder.context.database, definition).map_err(
-        |error| SqlError::unsupported("this policy expression").with_detail(error.message),
+        |error| SqlError::unsupported("this policy expression").with_detail(error.message.clone()),
     )?;
     Ok(Some(PolicyExpression { sql, dependencies: dependencies(binder) }))
 }

@@ -264,7 +264,7 @@ fn drop_routines(
                             | sqlstate::UNDEFINED_OBJECT
                     ) =>
             {
-                missing.push(error.message)
+                missing.push(error.message.clone())
             }
             Err(error) => return Err(error),
         }

@@ -115,7 +115,7 @@ fn type_of_column(binder: &Binder<'_>, name: &ObjectName) -> Result<ColumnType> 
     let Some(row) = row.as_ref().and_then(|row| row.ty.composite()) else {
         return Err(match binder.relation(&table)? {
             Relation::Virtual(_) => SqlError::unsupported("%TYPE of a system table's column"),
-            _ => SqlError::no_column(name.name(), table.name()).into(),
+            _ => SqlError::no_column(name.name(), table.name()),
         });
     };
     let at = row.names.iter().position(|own| **own == *name.name());

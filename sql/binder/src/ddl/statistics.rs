@@ -42,7 +42,7 @@ pub(super) fn statistics_statement(
                                 sqlstate::UNDEFINED_OBJECT | sqlstate::INVALID_SCHEMA_NAME
                             ) =>
                     {
-                        missing.push(error.message);
+                        missing.push(error.message.clone());
                     }
                     Err(error) => return Err(error),
                 }

@@ -253,7 +253,7 @@ fn drop_types(
                         sqlstate::UNDEFINED_OBJECT | sqlstate::INVALID_SCHEMA_NAME
                     ) =>
             {
-                missing.push(error.message)
+                missing.push(error.message.clone())
             }
             Err(error) => return Err(error),
         }

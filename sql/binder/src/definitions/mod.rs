@@ -123,7 +123,7 @@ pub fn bind_trigger_condition(
 ) -> Result<::expr::Expr> {
     with_context(context, sql, |binder| {
         let condition = stored_expr(binder, sql, trigger_scope(table), Clause::TriggerWhen)?;
-        Ok(binder.resolver.coerce_to_boolean(condition, "argument of WHEN")?)
+        binder.resolver.coerce_to_boolean(condition, "argument of WHEN")
     })
 }
 
@@ -155,7 +155,7 @@ pub fn row_filter(
     let bind = |binder: &mut Binder<'_>| {
         let bound =
             stored_expr(binder, sql, row_scope(table, &table.name, 0), Clause::PublicationFilter)?;
-        Ok(binder.resolver.coerce_to_boolean(bound, "argument of PUBLICATION WHERE")?)
+        binder.resolver.coerce_to_boolean(bound, "argument of PUBLICATION WHERE")
     };
     with_binder_of(table.owner, catalog, table.database, None, sql, &TypeContext::default(), bind)
 }

@@ -376,7 +376,7 @@ fn inline_cte(binder: &Binder<'_>, rel: &mut Rel, cte: &mut Cte, is_copy: bool) 
     binder.resolver.grow(copies.saturating_mul(cte.rel.size()))?;
     substitute(rel, cte);
     syntax::limits::check_plan_depth(rel.depth())?;
-    Ok(binder.resolver.ctx.charge(rel.size())?)
+    binder.resolver.ctx.charge(rel.size())
 }
 
 /// What a WITH query locks does not depend on the conditions of who reads it, also if it is put in their place: none passes

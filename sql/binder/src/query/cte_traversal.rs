@@ -174,10 +174,7 @@ fn marks(binder: &mut Binder<'_>, cycle: &Cycle) -> Result<Vec<Expr>> {
         ));
     }
     let ty = binder.resolver.common_type("CYCLE", &Vec::from_iter(&marks))?;
-    marks
-        .into_iter()
-        .map(|mark| Ok(binder.resolver.coerce_to_common("CYCLE", mark, &ty)?))
-        .collect()
+    marks.into_iter().map(|mark| binder.resolver.coerce_to_common("CYCLE", mark, &ty)).collect()
 }
 
 impl Traversal<'_> {

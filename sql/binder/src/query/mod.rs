@@ -432,7 +432,7 @@ fn row_counts(binder: &mut Binder<'_>, query: &Query) -> Result<(Rel, [Option<Ex
         });
         let at = binder.at(ast.pos);
         let coerced = binder.resolver.coerce_to_bigint(bound, &format!("argument of {clause}"));
-        *count = Some(coerced.map_err(|e| SqlError::from(e.at(at)))?);
+        *count = Some(coerced.map_err(|e| e.at(at))?);
     }
     Ok((subqueries, counts))
 }

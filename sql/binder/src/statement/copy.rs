@@ -248,7 +248,7 @@ fn copy_options(
                     let message = "argument to option \"encoding\" must be a valid encoding name";
                     return Err(binder.error("22023", message, name.pos));
                 };
-                options.encoding = Some(encoding.supported().map_err(SqlError::from)?);
+                options.encoding = Some(encoding.supported()?);
             }
             "force_quote" => {
                 options.force_quote = Some(match value {

@@ -122,7 +122,7 @@ fn split_value(
         return Err(SqlError::new("42P02", "there is no parameter $1"));
     }
     let value = assign(binder, bound, &table.columns[ordinal], ast.pos)?;
-    Ok(value.eval(&[], binder.resolver.ctx)?)
+    value.eval(&[], binder.resolver.ctx)
 }
 
 pub(super) fn transfer_leader(range: i64, node: i64) -> Result<Planned> {

@@ -58,8 +58,9 @@ fn sort_keys_order_as_comparisons_do_and_give_the_text_back() {
 
 #[test]
 fn older_locale_names_become_tags_and_bad_ones_are_refused() {
-    let open =
-        |name: &str| Collator::new(name).map(|own| own.tag().to_owned()).map_err(|e| e.sqlstate);
+    let open = |name: &str| {
+        Collator::new(name).map(|own| own.tag().to_owned()).map_err(|e| e.sqlstate.clone())
+    };
     assert_eq!(open("de_DE.UTF-8").as_deref(), Ok("de-DE"));
     assert_eq!(open("@colStrength=secondary;colNumeric=yes").as_deref(), Ok("und-u-kn-ks-level2"));
     assert_eq!(open("en-u-kr-grek-latn"), Err("0A000".into()));

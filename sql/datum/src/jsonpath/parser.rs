@@ -414,7 +414,7 @@ mod tests {
 
     #[test]
     fn oversized_paths_are_refused() {
-        let state = |text: String| JsonPath::parse(&text).err().map(|error| error.sqlstate);
+        let state = |text: String| JsonPath::parse(&text).err().map(|error| error.sqlstate.clone());
         assert_eq!(state("(".repeat(100_000)), Some("54001".into()));
         assert_eq!(state("-".repeat(100_000)), Some("54001".into()));
         assert_eq!(state("1 + ".repeat(DEPTH_MAX) + "1"), Some("54001".into()));

@@ -20,7 +20,7 @@ pub(super) async fn fault(
     let value = match parsed {
         Ok(value) => value,
         Err(error) if is_about_input(&error.sqlstate) => return Ok(Some(error)),
-        Err(error) => return Err(error.into()),
+        Err(error) => return Err(error),
     };
     if !may_have_domains(&ty) {
         return Ok(None);
@@ -36,7 +36,7 @@ pub(super) async fn fault(
         return Err(error);
     }
     host.rollback_subtransaction().await?;
-    Ok(Some(error.into()))
+    Ok(Some(error))
 }
 
 /// Bad data, and for the `reg` types a name that is malformed or finds nothing.

@@ -96,7 +96,7 @@ async fn query(sql: &str, host: &mut dyn Nested) -> SqlResult<(Executed, Vec<Col
 fn text_of(value: &Datum, ty: &ColumnType, host: &dyn Nested) -> SqlResult<Option<String>> {
     let eval = host.eval();
     eval.charge(expr::work::STEP)?;
-    Ok((!value.is_null()).then(|| expr::cast::output_text(value, &ty.ty, &eval)).transpose()?)
+    (!value.is_null()).then(|| expr::cast::output_text(value, &ty.ty, &eval)).transpose()
 }
 
 /// The functions of `tablefunc` pass all values through text, as they do in PostgreSQL.

@@ -42,7 +42,7 @@ impl CopyInState {
         }
         let mut row = Vec::with_capacity(fields.len());
         for (i, field) in fields.iter().enumerate() {
-            self.records.expect_field(i).map_err(|error| self.in_line(error.into()))?;
+            self.records.expect_field(i).map_err(|error| self.in_line(error))?;
             let value = self.value(i, field).map_err(|error| self.in_field(i, error))?;
             let Some(value) = value else {
                 self.skip(i)?;
@@ -74,9 +74,8 @@ impl CopyInState {
         let text = self.records.field(i).map(datum::binary::text_of).transpose()?;
         let parsed = text.map(|text| match &self.types[i] {
             ty if ty.ty.contains_reg() => self.look_up(ty, text.as_bytes()),
-            ty => datum::text::parse(ty, text, &self.ctx.types).map_err(|error| {
-                SqlError::from(if i == 0 { self.records.explain(error) } else { error })
-            }),
+            ty => datum::text::parse(ty, text, &self.ctx.types)
+                .map_err(|error| if i == 0 { self.records.explain(error) } else { error }),
         });
         let value = match parsed {
             None => Datum::Null,
@@ -90,7 +89,7 @@ impl CopyInState {
         };
         let Some(check) = &field.domain_check else { return Ok(Some(value)) };
         let checked = check.eval(std::slice::from_ref(&value), &self.ctx.eval());
-        match checked.map_err(SqlError::from) {
+        match checked {
             Ok(_) => Ok(Some(value)),
             Err(error) if violates_domain(&error) => Ok(None),
             Err(error) => Err(error),

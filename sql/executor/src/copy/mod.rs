@@ -191,7 +191,7 @@ impl CopyInState {
 
     /// Adds the next record to the batch, unless WHERE or ON_ERROR leaves it out. `false`: there is none yet.
     fn read_row(&mut self, from: &CopyFrom) -> SqlResult<bool> {
-        if !self.records.advance().map_err(|error| self.in_line(error.into()))? {
+        if !self.records.advance().map_err(|error| self.in_line(error))? {
             // PostgreSQL 18 reads such a line as a value, but psql 15 still ends its input with it.
             if self.ctx.types.version == datum::PgVersion::V18 && self.records.skips_csv_input() {
                 let error = SqlError::unsupported("an unquoted line \\. within CSV data");
@@ -257,8 +257,7 @@ impl CopyInState {
                     true => String::new(),
                     false => format!(": \"{}\"", excerpt(bytes)),
                 };
-                let error =
-                    SqlError::from(if i == 0 { self.records.explain(error) } else { error });
+                let error = if i == 0 { self.records.explain(error) } else { error };
                 error.with_context(format!("{}, column {column}{shown}", self.context()))
             })?);
         }
@@ -267,7 +266,7 @@ impl CopyInState {
 
     /// The value of a field that names objects, as `regclass` does.
     fn look_up(&self, ty: &ColumnType, bytes: &[u8]) -> SqlResult<Datum> {
-        Ok(expr::copy_names::read(ty, datum::binary::text_of(bytes)?, &self.ctx.eval())?)
+        expr::copy_names::read(ty, datum::binary::text_of(bytes)?, &self.ctx.eval())
     }
 
     async fn flush(&mut self) -> SqlResult<()> {

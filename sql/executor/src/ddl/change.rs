@@ -294,7 +294,7 @@ fn warn_if_open(what: &str, more: &mut More, ctx: &ExecContext) {
 
 fn evaluated(bound: &PartitionBound<Expr>, ctx: &ExecContext) -> SqlResult<PartitionBound> {
     let eval = ctx.eval();
-    Ok(bound.try_map(|_, value| value.eval(&[], &eval))?)
+    bound.try_map(|_, value| value.eval(&[], &eval))
 }
 
 /// Returns the number of constraints whose rows in `pg_constraint` pass `filter`.
@@ -385,7 +385,7 @@ fn drop_database(
         .with_detail(detail));
     }
     ctx.host.terminate_sessions_in(name)?;
-    Ok(removal::drop_database(change, database.oid)?)
+    removal::drop_database(change, database.oid)
 }
 
 /// Definitions follow each dropped attribute at once, so that one which is added next cannot take its place.

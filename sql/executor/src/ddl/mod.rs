@@ -255,13 +255,13 @@ pub fn respell(
     database: u32,
     renames: bool,
 ) -> SqlResult<()> {
-    Ok(respell::respell_definitions(
+    respell::respell_definitions(
         change,
         before,
         renames,
         |definition, after| binder::respell_definition(before, after, database, definition),
         |definition, after| binder::check_definition(after, database, definition).is_ok(),
-    )?)
+    )
 }
 
 /// # Errors

@@ -320,6 +320,6 @@ impl ExecContext {
     /// 57014 if a cancel request has come or the time is over: long loops ask now and then.
     #[inline]
     pub fn check_cancel(&self) -> SqlResult<()> {
-        Ok(self.host.check_cancel()?)
+        self.host.check_cancel()
     }
 }

@@ -77,7 +77,7 @@ impl Recheck {
         let (ordinals, mut row) = (self.condition.columns(), vec![Datum::Null; code.width()]);
         hits.filtered(code, |hit| {
             hit.decode(&ordinals, &mut row)?;
-            Ok(self.condition.holds(&row, eval)?)
+            self.condition.holds(&row, eval)
         })
     }
 }

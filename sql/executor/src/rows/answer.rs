@@ -38,7 +38,7 @@ impl Answer {
         match plan.guard.as_ref().map_or(Ok(true), |guard| guard.holds(row, &context.eval.borrow()))
         {
             Ok(true) => Ok(true),
-            Err(error) if error.sqlstate == sql_error::sqlstate::OUT_OF_MEMORY => Err(error.into()),
+            Err(error) if error.sqlstate == sql_error::sqlstate::OUT_OF_MEMORY => Err(error),
             Ok(false) | Err(_) => context.exec.check_cancel().map(|()| false),
         }
     }
@@ -163,5 +163,5 @@ fn array_of(items: Vec<Datum>, ty: &ColumnType, eval: &EvalContext<'_>) -> SqlRe
         _ => Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays")),
     };
     let elements = items.into_iter().map(slice).collect::<SqlResult<_>>()?;
-    Ok(Expr::Array { elements, ty: ty.clone() }.eval(&[], eval)?)
+    Expr::Array { elements, ty: ty.clone() }.eval(&[], eval)
 }

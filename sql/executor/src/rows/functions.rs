@@ -165,7 +165,7 @@ async fn series(
 ) -> SqlResult<Option<Integers>> {
     let arguments = calls::project(&call.args, row, &context.eval.borrow(), &context.exec).await?;
     let is_defined = !arguments.iter().any(Datum::is_null);
-    Ok(is_defined.then(|| Integers::new(&arguments, &call.ty.ty)).transpose()?)
+    is_defined.then(|| Integers::new(&arguments, &call.ty.ty)).transpose()
 }
 
 async fn call(call: &SetCall, row: &[Datum], context: &QueryContext) -> SqlResult<Vec<Row>> {

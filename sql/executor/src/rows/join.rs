@@ -185,7 +185,7 @@ fn passes(
     pair.reserve(left.len() + right.len());
     pair.extend_from_slice(left);
     pair.extend_from_slice(right);
-    Ok(filter.holds(pair, eval)?)
+    filter.holds(pair, eval)
 }
 
 /// Rows that wait for their turn to probe a table.

@@ -86,7 +86,7 @@ pub(super) fn values<'e>(
 ) -> SqlResult<Vec<Datum>> {
     let eval = context.eval.borrow();
     eval.charge(expr::work::STEP)?;
-    exprs.into_iter().map(|expr| Ok(expr.eval(row, &eval)?)).collect()
+    exprs.into_iter().map(|expr| expr.eval(row, &eval)).collect()
 }
 
 /// Bytes that order and compare as the value does: NULLs excepted, which stay NULL.

@@ -71,19 +71,19 @@ fn in_environment<T>(
 
 /// The plan of a statement's query for this execution, from `plans` if it has one.
 pub fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |optimizer, env| optimizer.optimize_cached(rel, plans, env))?)
+    in_environment(ctx, |optimizer, env| optimizer.optimize_cached(rel, plans, env))
 }
 
 /// The same for a query that is fetched in parts. DataFusion cannot go on reading under a later statement.
 pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |optimizer, env| {
+    in_environment(ctx, |optimizer, env| {
         let options = Options { executor: Executor::Row, ..env.options };
         optimizer.optimize_cached(rel, plans, Environment { options, ..env })
-    })?)
+    })
 }
 
 pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    Ok(in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))?)
+    in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))
 }
 
 /// The cheapest way to the rows for which `condition` holds.

@@ -61,7 +61,7 @@ impl Sliding {
             all.merge(self.front.get(longest, eval)?.to_vec(), eval)?;
         }
         all.merge(self.back.clone(), eval)?;
-        Ok(all.finish(eval)?)
+        all.finish(eval)
     }
 
     /// Makes all rows of `frame` the front.

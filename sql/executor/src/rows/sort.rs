@@ -128,7 +128,7 @@ impl Sort {
 
     fn sort(&mut self, context: &QueryContext) -> SqlResult<()> {
         let (keys, positions) = (&self.plan.keys, &self.positions);
-        Ok(context.eval.borrow().sort(&mut self.held.rows, |a, b| order(keys, positions, a, b))?)
+        context.eval.borrow().sort(&mut self.held.rows, |a, b| order(keys, positions, a, b))
     }
 
     /// The held rows, sorted.

@@ -179,6 +179,6 @@ impl CountedState {
     }
 
     pub fn finish(&mut self, eval: &EvalContext<'_>) -> SqlResult<Datum> {
-        Ok(self.state.finish(eval)?)
+        self.state.finish(eval)
     }
 }

@@ -23,7 +23,7 @@ type Cached<T> = Mutex<Option<(Weak<Catalog>, Arc<T>)>>;
 impl TableCode {
     pub(crate) fn partition_tree(&self, catalog: &Arc<Catalog>) -> SqlResult<Arc<PartitionTree>> {
         self.cached(&self.bindings.tree, catalog, |context| {
-            Ok(binder::partition_tree(&self.table, context)?)
+            binder::partition_tree(&self.table, context)
         })
     }
 
@@ -46,7 +46,7 @@ impl TableCode {
             self.table
                 .triggers
                 .iter()
-                .map(|trigger| Ok(trigger.when.as_deref().map(bind).transpose()?))
+                .map(|trigger| trigger.when.as_deref().map(bind).transpose())
                 .collect()
         })
     }

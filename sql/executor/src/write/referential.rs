@@ -614,5 +614,5 @@ pub(super) fn assigned(
     let cast = BoundCast::find(from, to, CoercionContext::Assignment).ok_or_else(|| {
         SqlError::internal(format!("a foreign key relates {} and {}", from.ty, to.ty))
     })?;
-    Ok(cast.apply(value.clone(), &ctx.eval())?)
+    cast.apply(value.clone(), &ctx.eval())
 }

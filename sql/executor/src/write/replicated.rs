@@ -364,9 +364,9 @@ impl Sought {
     fn primary_key(&self, code: &TableCode) -> SqlResult<Option<Key>> {
         let key = code.table.row_key_ordinals();
         let values = self.prefix(&key);
-        Ok((!key.is_empty() && values.len() == key.len())
+        (!key.is_empty() && values.len() == key.len())
             .then(|| code.row_keys.of_values(&values))
-            .transpose()?)
+            .transpose()
     }
 }
 

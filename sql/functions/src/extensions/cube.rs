@@ -124,7 +124,7 @@ fn register_earth(r: &mut Registry) {
         let across = RADIUS * latitude.cos();
         let place = [across * longitude.cos(), across * longitude.sin(), RADIUS * latitude.sin()];
         let place = Cube::new(place.map(|own| (own, own)).to_vec())?;
-        Ok(place.check_on_earth().map(|()| place.into())?)
+        place.check_on_earth().map(|()| place.into())
     });
     r.strict("latitude(earth) float8", |args, _| {
         Ok(degrees((cube(args, 0)?.bounds(2).0 / RADIUS).clamp(-1.0, 1.0).asin()))

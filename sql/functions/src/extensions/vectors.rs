@@ -122,7 +122,7 @@ fn signs(vector: &Vector) -> BitString {
 }
 
 fn measure(args: &[Datum], distance: fn(&Vector, &Vector) -> datum::Result<f64>) -> Result<f64> {
-    Ok(distance(vector(args, 0)?, vector(args, 1)?)?)
+    distance(vector(args, 0)?, vector(args, 1)?)
 }
 
 fn count_bits(args: &[Datum], operation: impl Fn(u8, u8) -> u8) -> Result<f64> {

@@ -356,7 +356,7 @@ impl Found {
     fn date(&self, input: &str) -> Result<i32> {
         let error = || Self::out_of_range(input);
         if let Some(julian) = self.julian {
-            return Ok(datetime::checked_date(julian - datetime::julian_day(0))?);
+            return datetime::checked_date(julian - datetime::julian_day(0));
         }
         let mut year = match (self.year, self.century) {
             (Some(year), Some(century)) if year < 100 => (century - 1) * 100 + year,
@@ -375,7 +375,7 @@ impl Found {
             let fourth = datetime::days_from_civil(iso_year as i32, 1, 4);
             let monday = fourth - (fourth + 3).rem_euclid(7);
             let day = self.iso_day.unwrap_or(1) - 1;
-            return Ok(datetime::checked_date(monday + (week - 1) * 7 + day)?);
+            return datetime::checked_date(monday + (week - 1) * 7 + day);
         }
         let year = i32::try_from(self.iso_year.filter(|_| self.year.is_none()).unwrap_or(year))
             .map_err(|_| error())?;
@@ -385,7 +385,7 @@ impl Found {
             if !(1..=last).contains(&day) {
                 return Err(error());
             }
-            return Ok(datetime::checked_date(datetime::days_from_civil(year, 1, 1) + day - 1)?);
+            return datetime::checked_date(datetime::days_from_civil(year, 1, 1) + day - 1);
         }
         let month = self.month.unwrap_or(1);
         let day =
@@ -396,7 +396,7 @@ impl Found {
         {
             return Err(error());
         }
-        Ok(datetime::checked_date(datetime::days_from_civil(year, month as u32, day as u32))?)
+        datetime::checked_date(datetime::days_from_civil(year, month as u32, day as u32))
     }
 
     fn time(&self, input: &str) -> Result<i64> {
@@ -427,7 +427,7 @@ impl Found {
     fn rounded(&self, value: Datum) -> Result<Datum> {
         let Some(precision) = self.precision else { return Ok(value) };
         let ty = ColumnType::new(value.natural_type(), precision);
-        Ok(datum::typmod::apply(value, &ty, true)?)
+        datum::typmod::apply(value, &ty, true)
     }
 
     /// Seconds east.

@@ -348,7 +348,7 @@ impl<'q, 'a> Evaluator<'q, 'a> {
             Arithmetic::Divide => left.div(&right),
             Arithmetic::Modulo => left.rem(&right),
         };
-        Ok(Item::owned(Jsonb::Number(result.map_err(|error| Stop::Data(error.into()))?)))
+        Ok(Item::owned(Jsonb::Number(result.map_err(Stop::Data)?)))
     }
 }
 

@@ -72,7 +72,7 @@ fn add_to_timestamptz(t: i64, interval: Interval, ctx: &EvalContext<'_>) -> Eval
 
 /// `timestamp - timestamp`: days and time, no months.
 fn difference(a: i64, b: i64) -> Result<Interval> {
-    Ok(datetime::timestamp_diff(a, b)?)
+    datetime::timestamp_diff(a, b)
 }
 
 fn register_timestamps(r: &mut Registry) {

@@ -63,5 +63,5 @@ fn split_config<'a>(args: &'a [Datum], ctx: &EvalContext<'_>) -> Result<(Config,
 }
 
 fn default_config(ctx: &EvalContext<'_>) -> Result<Config> {
-    Ok(Config::parse(&ctx.setting("default_text_search_config")?)?)
+    Config::parse(&ctx.setting("default_text_search_config")?)
 }

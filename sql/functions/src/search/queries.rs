@@ -103,7 +103,7 @@ impl Parser<'_> {
             builder.operand(self.phrase(operand)?)?;
             rest = after.trim_start_matches(is_ignored);
             if rest.is_empty() {
-                return Ok(builder.finish()?);
+                return builder.finish();
             }
             let alternative = after_or(rest);
             builder.operator(if alternative.is_some() { Operator::Or } else { Operator::And })?;

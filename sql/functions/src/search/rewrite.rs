@@ -99,7 +99,7 @@ impl Rule<'_> {
                 if let Some(later) = operands.get_mut(2..) {
                     later.reverse();
                 }
-                let prepend = |right, left| Ok(self.apply(left)?.join(*operator, right)?);
+                let prepend = |right, left| self.apply(left)?.join(*operator, right);
                 operands.into_iter().try_fold(TsQuery::default(), prepend)
             }
         }

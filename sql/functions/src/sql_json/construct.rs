@@ -85,7 +85,7 @@ pub(super) fn is_json(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         Datum::Text(json) | Datum::Json(json) => json,
         _ => return mismatch(args),
     };
-    Ok(Datum::Bool(match datum::json::validate(json).map_err(SqlError::from) {
+    Ok(Datum::Bool(match datum::json::validate(json) {
         Ok(()) => {
             fits(json_text::type_of(json.trim()))
                 && !(has_unique_keys && has_duplicate_key(json, call.ctx)?)

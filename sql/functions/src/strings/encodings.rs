@@ -57,7 +57,7 @@ pub(crate) fn register(r: &mut Registry) {
 
 fn named(name: &str, which: &str) -> Result<Encoding> {
     let invalid = || format!("invalid {which}encoding name \"{name}\"");
-    Ok(Encoding::named(name).ok_or_else(|| SqlError::invalid_parameter(invalid()))?.supported()?)
+    Encoding::named(name).ok_or_else(|| SqlError::invalid_parameter(invalid()))?.supported()
 }
 
 fn decoded(value: &[u8], encoding: Encoding) -> Result<String> {

@@ -353,7 +353,7 @@ fn register_sizes(r: &mut Registry) {
     r.strict("pg_size_pretty(numeric) text", |args, _| {
         match crate::args::numeric(args, 0)?.to_i64() {
             Ok(bytes) => Ok(size_pretty(bytes).into()),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
     });
     r.strict("pg_size_bytes(text) int8", |args, _| size_bytes(text(args, 0)?));

@@ -154,7 +154,7 @@ impl Parser<'_> {
             .or_else(|| {
                 self.host.type_named(&quoted(name)).ok().filter(|ty| ty.ty.composite().is_some())
             })
-            .ok_or_else(|| SqlError::no_relation(&name.join(".")).into())
+            .ok_or_else(|| SqlError::no_relation(&name.join(".")))
     }
 
     /// The collation that comes with the next type, if that is `name%TYPE`. It consumes nothing.

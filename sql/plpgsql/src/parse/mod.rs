@@ -45,7 +45,7 @@ pub(super) fn parse(
     };
     let tokens = syntax::tokenize(source).map_err(|error| {
         let before = source.chars().take(error.position.unwrap_or(0) as usize);
-        near(error.into(), before.filter(|c| *c == '\n').count() as u32 + 1)
+        near(error, before.filter(|c| *c == '\n').count() as u32 + 1)
     })?;
     let mut parser = Parser {
         host,

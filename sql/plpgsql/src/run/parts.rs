@@ -180,7 +180,7 @@ impl Frame<'_> {
         );
         args.push(Expr::Const(new.0, new.1.ty.into()));
         let (ctx, params) = (self.host.eval(), ParamTypes::default());
-        Ok(Resolver::new(&ctx, &params).resolve_scalar(function, args, None)?.eval(&[], &ctx)?)
+        Resolver::new(&ctx, &params).resolve_scalar(function, args, None)?.eval(&[], &ctx)
     }
 }
 

@@ -39,7 +39,7 @@ impl Frame<'_> {
     pub(super) async fn evaluate_text(&mut self, sql: &Sql) -> SqlResult<Option<String>> {
         let (value, ty) = self.evaluate(sql).await?;
         let text = || expr::cast::output_text(&value, &ty.ty, &self.host.eval());
-        Ok((!value.is_null()).then(text).transpose()?)
+        (!value.is_null()).then(text).transpose()
     }
 
     pub(super) async fn query(&mut self, sql: &Sql, rows_max: usize) -> SqlResult<Executed> {

@@ -350,7 +350,7 @@ fn argument(
         let (from, to) = (arg.sql_type().name(), ty.name());
         SqlError::new("42804", format!("cannot coerce type {from} to parameter type {to}"))
     })?;
-    Ok(cast.apply(value, &eval)?)
+    cast.apply(value, &eval)
 }
 
 /// The values of a SET as one text.

@@ -92,7 +92,7 @@ async fn read(
             kept.rows_once(&batch)?;
             read.append(&mut batch);
         }
-        SqlResult::Ok(())
+        SqlResult::<_>::Ok(())
     };
     tokio::select! {
         biased;

@@ -30,7 +30,7 @@ impl Administration for Facts {
     fn await_exit(&self, pid: i32, timeout: Duration) -> expr::Result<bool> {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         let started = Instant::now();
-        Ok(self.wait_for(async {
+        self.wait_for(async {
             while self.server.report_of_all().await.0.sessions.iter().any(|s| s.pid == pid) {
                 if started.elapsed() >= timeout {
                     let ms = timeout.as_millis();
@@ -42,7 +42,7 @@ impl Administration for Facts {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             Ok(true)
-        })?)
+        })
     }
 
     fn blocking_pids(&self, pid: i32) -> expr::Result<Vec<i32>> {
@@ -58,7 +58,7 @@ impl Administration for Facts {
         }
         let hand_off = self.server.services.hand_off.get()?;
         let asker = Some(self.scope.database);
-        Ok(block_on(async {
+        block_on(async {
             tokio::select! {
                 biased;
                 resolved = hand_off.resolve(&self.server, asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
@@ -67,16 +67,15 @@ impl Administration for Facts {
                 }),
                 error = self.interrupted() => Err(error),
             }
-        })?)
+        })
     }
 
     fn reload_configuration(&self) -> expr::Result<()> {
-        let allowed = self.scope.authority.rights.require_superuser("reload the configuration");
-        Ok(allowed.map_err(SqlError::from)?)
+        self.scope.authority.rights.require_superuser("reload the configuration")
     }
 
     fn replication(&self, call: expr::ReplicationCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
-        Ok(self.call_replication(call)?)
+        self.call_replication(call)
     }
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {

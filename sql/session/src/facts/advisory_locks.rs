@@ -22,7 +22,8 @@ impl AdvisoryLocking for Facts {
             false => WaitPolicy::Wait(self.limits.lock),
         };
         let (advisory, kv) = (&self.core.advisory, &*self.server.kv);
-        let taken = block_on(async {
+
+        block_on(async {
             let result = tokio::select! {
                 biased;
                 taken = advisory.lock(kv, self.scope.database, wanted, until_commit, wait) => {
@@ -52,8 +53,7 @@ impl AdvisoryLocking for Facts {
                 Err(_) => advisory.tidy(self.scope.database, wanted).await,
             }
             result
-        });
-        Ok(taken?)
+        })
     }
 
     fn advisory_unlock(&self, key: AdvisoryKey, shared: bool) -> expr::Result<bool> {
@@ -68,6 +68,6 @@ impl AdvisoryLocking for Facts {
     }
 
     fn advisory_unlock_all(&self) -> expr::Result<()> {
-        Ok(block_on(self.core.advisory.unlock_all())?)
+        block_on(self.core.advisory.unlock_all())
     }
 }

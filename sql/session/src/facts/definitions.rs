@@ -71,7 +71,7 @@ impl ObjectDefinitions for CatalogScope {
         oid: u32,
         types: &TypeContext,
     ) -> expr::Result<Option<String>> {
-        Ok(self.print_definition(of, oid, types)?)
+        self.print_definition(of, oid, types)
     }
 
     fn partition_ancestors(&self, relation: u32) -> Vec<u32> {
@@ -157,9 +157,7 @@ impl ObjectDefinitions for CatalogScope {
         object: u32,
         column: i32,
     ) -> expr::Result<Option<String>> {
-        let described =
-            system_tables::describe_object(&self.catalog, self.spelling(), class, object, column);
-        Ok(described.map_err(SqlError::from)?)
+        system_tables::describe_object(&self.catalog, self.spelling(), class, object, column)
     }
 
     fn relation_filenode(&self, relation: u32) -> Option<u32> {

@@ -93,7 +93,7 @@ impl AuthorityHost for Facts {
 
     fn authorize_stored_setting(&self, name: &str) -> SqlResult<()> {
         if name.eq_ignore_ascii_case(catalog::database::TRUSTED_OWNER) {
-            return Ok(self.rights().require_superuser("mark a role as trusted")?);
+            return self.rights().require_superuser("mark a role as trusted");
         }
         position(name).map_or(Ok(()), |setting| authorize_setting(setting, self.rights()))
     }

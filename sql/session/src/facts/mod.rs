@@ -136,21 +136,21 @@ impl SessionFacts for Facts {
     }
 
     fn set_setting(&self, name: &str, value: Option<&str>, is_local: bool) -> expr::Result<String> {
-        Ok(self.set_config(name, value, is_local)?)
+        self.set_config(name, value, is_local)
     }
 
     fn nextval(&self, sequence: u32) -> expr::Result<i64> {
         self.refuse_if_read_only("nextval()")?;
         let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
         self.scope.authority.authorize_nextval(sequence, &self.scope.catalog)?;
-        Ok(self.next_value(descriptor)?)
+        self.next_value(descriptor)
     }
 
     fn sleep(&self, duration: Duration) -> expr::Result<()> {
         block_on(async {
             tokio::select! {
                 () = tokio::time::sleep(duration) => Ok(()),
-                error = self.interrupted() => Err(error.into()),
+                error = self.interrupted() => Err(error),
             }
         })
     }
@@ -210,7 +210,7 @@ impl SessionFacts for Facts {
 
 impl NotifyChannels for Facts {
     fn notify(&self, channel: &str, payload: &str) -> expr::Result<()> {
-        Ok(self.core.pending.lock().notify(channel, payload)?)
+        self.core.pending.lock().notify(channel, payload)
     }
 
     fn listening_channels(&self) -> Vec<String> {
@@ -218,20 +218,20 @@ impl NotifyChannels for Facts {
     }
 
     fn notification_queue_usage(&self) -> expr::Result<f64> {
-        Ok(self.wait_for(self.server.listeners.usage())?)
+        self.wait_for(self.server.listeners.usage())
     }
 }
 
 impl Facts {
     fn check_limits(&self, now: Instant) -> expr::Result<()> {
         if self.core.is_cancelled() {
-            return Err(cancelled(&self.core).into());
+            return Err(cancelled(&self.core));
         }
         if self.deadline.get().is_some_and(|at| now >= at) {
-            return Err(timed_out().into());
+            return Err(timed_out());
         }
         if self.limits.transaction.is_some_and(|at| now >= at) {
-            return Err(transaction_timed_out().into());
+            return Err(transaction_timed_out());
         }
         Ok(())
     }

@@ -166,7 +166,7 @@ impl PrivilegeInquiry for Facts {
         object: &ObjectName<'_>,
         privilege: &str,
     ) -> expr::Result<Option<bool>> {
-        Ok(self.privilege(kind, user, object, privilege)?)
+        self.privilege(kind, user, object, privilege)
     }
 
     fn has_role(
@@ -175,6 +175,6 @@ impl PrivilegeInquiry for Facts {
         role: &ObjectName<'_>,
         privilege: &str,
     ) -> expr::Result<bool> {
-        Ok(self.membership(user, role, privilege)?)
+        self.membership(user, role, privilege)
     }
 }

@@ -32,7 +32,7 @@ impl Facts {
             C::PublishedTables(names) => return self.published_tables(names),
             C::Changes { slot, upto, count, options, consumes } => {
                 let request = SlotRead { slot, upto, count, options: &options, consumes };
-                let check_cancel = || Ok(self.check_cancel()?);
+                let check_cancel = || self.check_cancel();
                 return self.wait_for(feeds.read_slot(server, core, request, &check_cancel));
             }
             C::IsPublishable(oid) => {

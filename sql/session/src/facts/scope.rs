@@ -46,7 +46,7 @@ impl CatalogScope {
     /// # Errors
     /// 42501 unless the statement's role has at least one of `wanted`.
     pub(crate) fn require(&self, wanted: Privileges, object: Securable) -> SqlResult<()> {
-        Ok(self.authority.rights.require(wanted, object, &self.catalog)?)
+        self.authority.rights.require(wanted, object, &self.catalog)
     }
 
     /// The oid of an object, or of a column's table; `None` if it was given by an oid that none has.
@@ -143,7 +143,7 @@ impl ObjectNames for CatalogScope {
     fn authorize_lookup(&self, name: &str) -> expr::Result<()> {
         let schema = self.names(name).and_then(|(schema, _)| self.namespace_oid(&schema?));
         let usable = |oid| self.require(Privileges::USAGE, Securable::Schema(oid));
-        Ok(schema.map_or(Ok(()), usable)?)
+        schema.map_or(Ok(()), usable)
     }
 
     fn relation_oid(&self, name: &str) -> Option<u32> {

@@ -135,6 +135,6 @@ impl SequenceAccess for Facts {
         self.scope
             .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
-        Ok(self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))?)
+        self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))
     }
 }

@@ -57,7 +57,7 @@ impl Session {
             Ok(statements) => statements,
             Err(error) => {
                 self.note_failure();
-                return Err(error.into());
+                return Err(error);
             }
         };
         let statements = statements.into_iter().map(|parsed| Statement {
@@ -216,7 +216,7 @@ impl Session {
         let Some(catalog) = self.known_catalog() else {
             return Err(SqlError::internal("names before there is a catalog"));
         };
-        Ok(self.binding(&catalog, &[], |context| binder::constant(ty, text, context))?)
+        self.binding(&catalog, &[], |context| binder::constant(ty, text, context))
     }
 
     /// How `regclass`, `regtype` and their kin print: names instead of numbers. `None`: as a number.
@@ -368,12 +368,12 @@ async fn bind_on_newest(
         Err(error) if may_be_stale(&error) => {
             let newer = newer_catalog(&session.server, &session.effective).await?;
             let newer = newer.filter(|newer| newer.version() != catalog.version());
-            let Some(newer) = newer else { return Err(error.into()) };
+            let Some(newer) = newer else { return Err(error) };
             let newer = session.with_temporary(session.txn.with_own_changes(newer))?;
             let planned = session.bind_on(&newer, parsed, types)?;
             Ok(versioned(session, &newer, planned))
         }
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     }
 }
 

@@ -222,7 +222,7 @@ impl<'s> Entered<'s> {
         let path = delegate.and_then(|own| core.path_for(own, &catalog));
         let restriction = delegate.map_or(Restriction::None, |own| own.restriction);
         if restriction != Restriction::None {
-            self.hidden = Some(Box::new(restricted::hide_state(&mut self.session)));
+            self.hidden = Some(Box::new(restricted::hide_state(self.session)));
         }
         let saved =
             self.settings.insert(core.settings.lock().enter_routine(actor, restriction, &catalog));

@@ -116,9 +116,9 @@ impl Facts {
         args: &[Datum],
     ) -> expr::Result<Vec<Datum>> {
         let mut call = self.run_function(routine, args);
-        let result = metering::unguarded(|| {
+
+        metering::unguarded(|| {
             unconstrained(&mut call).now_or_never().unwrap_or_else(|| block_on(call))
-        });
-        result
+        })
     }
 }

@@ -215,5 +215,5 @@ fn find(catalog: &Catalog, oid: Oid) -> SqlResult<&Arc<RoutineDescriptor>> {
 /// A routine with `record` for its pseudo-types.
 fn declared(routine: &RoutineDescriptor) -> SqlResult<BoundRoutine> {
     let concrete = |ty: &RoutineType| Ok(ty.concrete().cloned().unwrap_or(SqlType::Record.into()));
-    Ok(binder::bound_routine(routine, concrete)?)
+    binder::bound_routine(routine, concrete)
 }

@@ -17,8 +17,8 @@ impl SqlBody {
         routine: &Arc<RoutineDescriptor>,
         bound: Arc<BoundRoutine>,
     ) -> SqlResult<Self> {
-        let statements = binder::body_statements(routine)
-            .map_err(|error| SqlError::from(error).within(&routine.body))?;
+        let statements =
+            binder::body_statements(routine).map_err(|error| error.within(&routine.body))?;
         let statements =
             statements.into_iter().map(|statement| (statement, OnceLock::new())).collect();
         let fields = match bound.result.ty.composite() {

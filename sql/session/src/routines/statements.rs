@@ -321,7 +321,7 @@ impl Body<'_> {
             .with_params(values)
             .with_statement_timestamp(self.session.routines.statement_timestamp);
         let _loan = may_call.then(|| self.session.lend());
-        expr.eval(row, &eval).map_err(|error| SqlError::from(error).with_position(None))
+        expr.eval(row, &eval).map_err(|error| error.with_position(None))
     }
 }
 
@@ -329,7 +329,7 @@ impl Nested for Body<'_> {
     fn parse(&self, sql: &str) -> SqlResult<Vec<syntax::Statement>> {
         let limits = self.session.planning_limits();
         syntax::parse_interruptible(sql, catalog::TABLE_OPTIONS, &|| limits.check())
-            .map_err(|error| SqlError::from(error).within(sql))
+            .map_err(|error| error.within(sql))
     }
 
     fn plan<'a>(
@@ -472,9 +472,8 @@ impl Nested for Body<'_> {
     }
 
     fn type_named(&self, text: &str) -> SqlResult<ColumnType> {
-        Ok(self.session.binding(&self.facts.scope.catalog, &[], |context| {
-            binder::column_type(text, context)
-        })?)
+        self.session
+            .binding(&self.facts.scope.catalog, &[], |context| binder::column_type(text, context))
     }
 
     fn open_cursor<'a>(

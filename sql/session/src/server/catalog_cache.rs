@@ -451,13 +451,13 @@ pub async fn load(txn: &dyn KvReads, read_at: ReadAt) -> SqlResult<Option<Catalo
         pairs.extend(page.rows);
         span = page.rest;
     }
-    Ok(Catalog::load(pairs)?)
+    Catalog::load(pairs)
 }
 
 /// The catalog's version at the transaction's snapshot.
 async fn read_version(txn: &dyn KvReads) -> SqlResult<Option<u64>> {
     let stored = txn.get(&persistence::version_key(), ReadAt::Snapshot).await?;
-    Ok(stored.map(|stored| persistence::decode_version(&stored)).transpose()?)
+    stored.map(|stored| persistence::decode_version(&stored)).transpose()
 }
 
 /// The catalog at `upto`, from `known` and the records written after `after`. `None` if their history has been collected, or

@@ -63,7 +63,7 @@ impl Authority {
             return Ok(());
         }
         let wanted = Privileges::USAGE | Privileges::UPDATE;
-        Ok(self.rights.require(wanted, Securable::Relation(sequence), catalog)?)
+        self.rights.require(wanted, Securable::Relation(sequence), catalog)
     }
 
     /// The binder has checked the calls in a statement, but not those in indexes, partition keys and other stored text.
@@ -87,7 +87,7 @@ impl Authority {
         {
             return Ok(());
         }
-        Err(catalog::permission_denied(Securable::Routine(routine.oid), catalog).into())
+        Err(catalog::permission_denied(Securable::Routine(routine.oid), catalog))
     }
 
     /// For a plan that holds `tables` to write them.

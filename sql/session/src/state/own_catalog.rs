@@ -33,7 +33,7 @@ impl OwnCatalog {
         if state.conflict.is_none() && state.private.committed().version() < committed.version() {
             match state.private.rebased(committed) {
                 Ok(rebased) => state.private = rebased,
-                Err(error) => state.conflict.insert(error.into()).retryable = true,
+                Err(error) => state.conflict.insert(error).retryable = true,
             }
         }
         state.private.catalog().clone()

@@ -166,7 +166,7 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         if let Some(error) = &plan.planned.failure {
-            return Err(error.clone().into());
+            return Err(error.clone());
         }
         suspended::read_before_writes(self, plan).await?;
         let columns = &prepared.columns;

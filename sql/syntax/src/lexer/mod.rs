@@ -290,7 +290,7 @@ impl Lexer<'_> {
         }
         match datum::binary::text_of(&bytes) {
             Ok(text) => Ok(text.to_owned()),
-            Err(error) => Err(SqlError::from(error).at(char_position(self.sql, start))),
+            Err(error) => Err(error.at(char_position(self.sql, start))),
         }
     }
 

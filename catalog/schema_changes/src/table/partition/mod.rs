@@ -147,7 +147,7 @@ pub(super) fn link_partition(
         let mut seen = std::collections::HashSet::new();
         values.retain(|value| seen.insert(encode(value)));
     }
-    let bound = bound.try_map(|_, value| Result::Ok(encode(value)))?;
+    let bound = bound.try_map(|_, value| Result::<_>::Ok(encode(value)))?;
     edited.partition_of = Some(PartitionOf { parent, bound });
     change.put_table(edited);
     objects::touch_relatives(change, table);

@@ -24,7 +24,7 @@ pub(crate) fn with_fields_of_set(binder: &mut Binder<'_>, call: Expr) -> Result<
         names: Some(columns.iter().map(|(name, _)| name.clone()).collect()),
         types: columns.iter().map(|(_, ty)| ty.ty.clone()).collect(),
     };
-    Ok(binder.resolver.with_shape(call, Arc::new(shape))?)
+    binder.resolver.with_shape(call, Arc::new(shape))
 }
 
 /// Names the fields of the records that a subquery in FROM returns.

@@ -93,7 +93,7 @@ pub(super) fn ctid_of(binder: &Binder<'_>, table: &TableDescriptor) -> Result<Ex
         RowKey::Hidden => vec![Expr::column(table.columns.len(), SqlType::Int8)],
         RowKey::PrimaryKey(_) => table.row_key_ordinals().into_iter().map(column).collect(),
     };
-    Ok(binder.resolver.resolve_scalar("tid_of_key", key, None)?)
+    binder.resolver.resolve_scalar("tid_of_key", key, None)
 }
 
 /// Adds those of RETURNING to the `scope` of an INSERT. Returns the extra columns that they read.

@@ -227,7 +227,7 @@ pub(crate) fn resolve_call(
         if check_function_schema(binder, call, pos).is_err()
             && constructed_type(binder, call)?.is_none()
         {
-            return Err(binder.resolver.missing(&call.name.to_string(), &args, &options).into());
+            return Err(binder.resolver.missing(&call.name.to_string(), &args, &options));
         }
     }
     if let Some(range) = range_constructor(binder, call, &args, pos)? {
@@ -254,7 +254,7 @@ pub(crate) fn resolve_call(
             Ok(Bound::Resolved(resolved, None))
         }
         Err(error) => {
-            let mut error = SqlError::from(error).at(at);
+            let mut error = error.at(at);
             if call.name.parts.len() > 1 && error.sqlstate == "42883" {
                 error.message = error.message.replacen(name, &call.name.to_string(), 1);
             }
@@ -684,7 +684,7 @@ pub(crate) fn is_syntax_shadowed(binder: &Binder<'_>, call: &Call) -> Result<boo
         let built_in = format!("{}(...)", call.name);
         let admitted =
             routines.iter().try_for_each(|own| binder.name_scope().admit_routine(own, &built_in));
-        admitted.map_err(|error| SqlError::from(error).at(binder.at(call.name.pos())))?;
+        admitted.map_err(|error| error.at(binder.at(call.name.pos())))?;
     }
     Ok(!routines.is_empty())
 }

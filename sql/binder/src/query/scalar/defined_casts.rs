@@ -144,7 +144,7 @@ pub(super) fn through_text(
     at: Option<u32>,
 ) -> Result<Expr> {
     let text = binder.resolver.cast(value, &ColumnType::plain(SqlType::Text), at)?;
-    Ok(binder.resolver.cast(text, to, at)?)
+    binder.resolver.cast(text, to, at)
 }
 
 /// A cast of an array or a row converts each part. The built-in one can do that only through text.

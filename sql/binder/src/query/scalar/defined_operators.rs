@@ -85,7 +85,7 @@ pub(super) fn quantified_array(
     let chosen =
         types.as_ref().map(|types| chosen_operator(binder, op, types)).transpose()?.flatten();
     let (Some(chosen), Some(types)) = (chosen, types) else {
-        return Ok(binder.resolver.any_all(&op.name, left, array, all, at)?);
+        return binder.resolver.any_all(&op.name, left, array, all, at);
     };
     refuse_in_definition(binder, "an operator or a cast of your own with ANY or ALL")?;
     let left = with_implicit_cast(binder, left, &chosen.parameters[0], None)?;
@@ -101,7 +101,7 @@ pub(super) fn quantified_array(
         None,
     )?;
     let Some(operator) = chosen.operator else {
-        return Ok(binder.resolver.any_all(&op.name, left, array, all, at)?);
+        return binder.resolver.any_all(&op.name, left, array, all, at);
     };
     let to = ColumnType::plain(SqlType::array_of(wanted.clone()));
     let array = binder.resolver.coerce(array, &to, CoercionContext::Implicit)?;

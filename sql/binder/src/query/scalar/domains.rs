@@ -92,7 +92,7 @@ fn type_constraints(binder: &mut Binder<'_>, ty: &ColumnType) -> Result<Option<T
 pub(crate) fn over_value(binder: &mut Binder<'_>, sql: &str, base: &ColumnType) -> Result<Expr> {
     let check =
         stored_expr(binder, sql, named_scope("", &[NamedType::value(base)]), Clause::Check)?;
-    Ok(binder.resolver.coerce_to_boolean(check, "argument of CHECK")?)
+    binder.resolver.coerce_to_boolean(check, "argument of CHECK")
 }
 
 fn checked(value: Expr, to: &ColumnType, constraints: Option<TypeConstraints>) -> Expr {

@@ -97,10 +97,10 @@ fn rank_by_counts(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Result<Expr
             let all = count_call(binder, None, filter, pos)?;
             (next(binder, before)?, next(binder, all)?)
         }
-        _ => return Ok(next(binder, before)?),
+        _ => return next(binder, before),
     };
     let float = |count| binder.resolver.cast(count, &SqlType::Float8.into(), at);
-    Ok(binder.resolver.resolve_operator("/", Some(float(part)?), float(whole)?, at)?)
+    binder.resolver.resolve_operator("/", Some(float(part)?), float(whole)?, at)
 }
 
 fn compare_to_key(binder: &mut Binder<'_>, value: &Ast, item: &OrderItem) -> Result<Compared> {

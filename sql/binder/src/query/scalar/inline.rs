@@ -22,7 +22,7 @@ use catalog::{Privileges, Rights, Securable};
 use datum::{ColumnType, SqlType};
 use expr::{BoundRoutine, CoercionContext, Expr, Volatility};
 use plan::{Field, Rel, RelNode, SetCall};
-use sql_error::{SqlError, sqlstate};
+use sql_error::sqlstate;
 use std::mem::take;
 use std::sync::atomic::Ordering;
 use syntax::ast::{CteBody, Expr as Ast, Query, SelectItem, SetExpr, Stmt};

@@ -62,5 +62,5 @@ fn position_as_text(binder: &Binder<'_>, value: Expr) -> Result<Expr> {
     if *value.sql_type() != SqlType::PgLsn {
         return Ok(value);
     }
-    Ok(binder.resolver.coerce(value, &SqlType::Text.into(), CoercionContext::Explicit)?)
+    binder.resolver.coerce(value, &SqlType::Text.into(), CoercionContext::Explicit)
 }

@@ -68,7 +68,7 @@ pub(crate) fn bind_exprs(binder: &mut Binder<'_>, list: &[Ast]) -> Result<Vec<Ex
 /// The same, with what is still unknown made text.
 pub(super) fn typed_expr(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
     let expr = bind_expr(binder, ast)?;
-    Ok(binder.resolver.default_unknown(expr)?)
+    binder.resolver.default_unknown(expr)
 }
 
 /// A condition; `construct` is "argument of WHERE".
@@ -85,7 +85,7 @@ pub(crate) fn bind_condition(binder: &mut Binder<'_>, ast: &Ast, construct: &str
         });
     }
     let at = binder.at(ast.pos);
-    binder.resolver.coerce_to_boolean(expr, construct).map_err(|e| SqlError::from(e.at(at)))
+    binder.resolver.coerce_to_boolean(expr, construct).map_err(|e| e.at(at))
 }
 
 fn expr_here(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
@@ -295,11 +295,11 @@ fn bind_binary(binder: &mut Binder<'_>, op: &Operator, left: &Ast, right: &Ast) 
         let row = row_query(binder, query, fields.len(), op.pos)?;
         let left = binder.resolver.untyped_row(fields);
         let right = binder.resolver.untyped_row(row);
-        return Ok(binder.resolver.compare(comparison, left, right, at)?);
+        return binder.resolver.compare(comparison, left, right, at);
     }
     let (left, right) = (comparand(binder, left)?, comparand(binder, right)?);
     refuse_operator_for(binder, &op.name, &left, &right)?;
-    Ok(binder.resolver.compare(comparison, left, right, at)?)
+    binder.resolver.compare(comparison, left, right, at)
 }
 
 fn bind_between(
@@ -324,7 +324,7 @@ fn bind_between(
         Ok(test)
     };
     let within = |low, high| -> Result<Expr> {
-        Ok(resolver.and(vec![compare(Comparison::Ge, low)?, compare(Comparison::Le, high)?])?)
+        resolver.and(vec![compare(Comparison::Ge, low)?, compare(Comparison::Le, high)?])
     };
     let mut result = within(&low, &high)?;
     if symmetric {
@@ -366,7 +366,7 @@ fn bind_like(
         pattern = binder.resolver.resolve_scalar("like_escape", vec![pattern, escape], at)?;
     }
     refuse_operator_for(binder, symbol, &arg, &pattern)?;
-    Ok(binder.resolver.resolve_operator(symbol, Some(arg), pattern, Position(at))?)
+    binder.resolver.resolve_operator(symbol, Some(arg), pattern, Position(at))
 }
 
 fn bind_cast(
@@ -390,15 +390,14 @@ fn bind_cast(
             // Elements that are arrays add a dimension.
             let is_nested = bound.iter().any(|own| own.sql_type().is_array());
             let element = if is_nested { &target } else { &element };
-            let cast = |(bound, e): (Expr, &Ast)| {
-                Ok(binder.resolver.cast(bound, element, binder.at(e.pos))?)
-            };
+            let cast =
+                |(bound, e): (Expr, &Ast)| binder.resolver.cast(bound, element, binder.at(e.pos));
             let elements: Result<Vec<Expr>> = bound.into_iter().zip(elements).map(cast).collect();
             return Ok(Expr::Array { elements: elements?, ty: target });
         }
     }
     let arg = explicit_operand(binder, arg, &target.ty)?;
-    Ok(binder.resolver.cast(arg, &target, at)?)
+    binder.resolver.cast(arg, &target, at)
 }
 
 /// `a[1][2]`, `a[1:2]`: all subscripts of a chain together.
@@ -420,7 +419,7 @@ fn bind_subscript(
         });
     }
     let at = binder.at(pos);
-    Ok(binder.resolver.subscript(array, subscripts, at)?)
+    binder.resolver.subscript(array, subscripts, at)
 }
 
 /// Refuses what the current clause cannot hold.

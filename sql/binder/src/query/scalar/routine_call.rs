@@ -497,7 +497,7 @@ pub(crate) fn choose(
 ) -> Result<Option<Placement>> {
     let built_in = routines.first().filter(|_| built_ins.is_some()).map(|own| own.name.as_str());
     let name = built_in.unwrap_or(name);
-    Ok(Resolver::choose_overload(name, &overloads(routines), built_ins, args, options)?)
+    Resolver::choose_overload(name, &overloads(routines), built_ins, args, options)
 }
 
 /// `routines` are in the order of the search path.
@@ -571,6 +571,6 @@ pub(crate) fn routine_hides_built_in(
     built_in: &FunctionDef,
     may_be_shadowed: bool,
 ) -> Result<bool> {
-    Ok(WrittenName::new(binder.name_scope(), name.schema(), &[routine])
-        .hides(built_in, may_be_shadowed)?)
+    WrittenName::new(binder.name_scope(), name.schema(), &[routine])
+        .hides(built_in, may_be_shadowed)
 }

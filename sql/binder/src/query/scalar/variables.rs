@@ -384,5 +384,5 @@ fn system_user(binder: &Binder<'_>, pos: Pos) -> Result<Expr> {
         return Err(SqlError::unsupported("SYSTEM_USER in a stored definition")
             .with_hint("Write pg_catalog.system_user() instead."));
     }
-    Ok(binder.resolver.resolve_scalar("system_user", Vec::new(), binder.at(pos))?)
+    binder.resolver.resolve_scalar("system_user", Vec::new(), binder.at(pos))
 }

@@ -8,7 +8,6 @@ use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::{CoercionContext, Expr};
 use plan::{AggregateCall, Frame, FrameBound, SortKey, WindowCall, WindowFunction};
-use sql_error::SqlError;
 use syntax::Result;
 use syntax::ast::{Expr as Ast, FrameEdge, FrameSpec, OrderItem, Over, Pos, WindowSpec};
 use syntax::options::{FrameExclude, FrameMode};
@@ -227,7 +226,7 @@ fn frame_offset(
     }
     if mode != FrameMode::Range {
         let expr = binder.resolver.coerce_to_bigint(expr, &format!("argument of {word}"));
-        return expr.map_err(|e| SqlError::from(e.at(at)));
+        return expr.map_err(|e| e.at(at));
     }
     let key = order[0].expr.sql_type();
     let to = match key {
@@ -256,5 +255,5 @@ fn frame_offset(
         return Err(binder.error("0A000", message, ast.pos));
     }
     let expr = binder.resolver.coerce(expr, &ColumnType::plain(to), CoercionContext::Implicit);
-    expr.map_err(|e| SqlError::from(e.at(at)))
+    expr.map_err(|e| e.at(at))
 }

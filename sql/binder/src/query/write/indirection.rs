@@ -56,7 +56,7 @@ pub(super) fn assign_part(
         [Indirection::Field(name), ..] => assign_field(b, whole, part, name, value),
         _ => assign_subscripted(b, whole, part, value),
     })?;
-    Ok(binder.resolver.coerce(changed, &ty, CoercionContext::Assignment)?)
+    binder.resolver.coerce(changed, &ty, CoercionContext::Assignment)
 }
 
 /// The error for `part = DEFAULT`.
@@ -95,11 +95,11 @@ fn assign_field(
         let old = binder.resolver.field(binder.resolver.repeat(&whole)?, &name.name, None)?;
         assign_part(binder, old, inner, value)?
     };
-    Ok(binder.resolver.resolve_scalar(
+    binder.resolver.resolve_scalar(
         "record_assign_field",
         vec![whole, Expr::int4(index), value],
         None,
-    )?)
+    )
 }
 
 fn assign_subscripted(
@@ -152,7 +152,7 @@ fn assign_subscripted(
     };
     args.insert(0, whole);
     args.push(value);
-    Ok(binder.resolver.resolve_scalar(function, args, None)?)
+    binder.resolver.resolve_scalar(function, args, None)
 }
 
 fn part_value(
@@ -169,7 +169,7 @@ fn part_value(
             .error(sqlstate::DATATYPE_MISMATCH, message, pos)
             .with_hint("You will need to rewrite or cast the expression."));
     }
-    Ok(binder.resolver.coerce(value, ty, CoercionContext::Assignment)?)
+    binder.resolver.coerce(value, ty, CoercionContext::Assignment)
 }
 
 /// The function that assigns to these subscripts, and its arguments between the array and the value.

@@ -20,7 +20,6 @@ use catalog::{ColumnDescriptor, Relation, TableDescriptor};
 use expr::{CoercionContext, Expr};
 use indirection::{Part, assign_part, no_default};
 use plan::{Check, OutColumn, Returning};
-use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{Expr as Ast, ExprKind, Ident, Indirection, ObjectName, Pos};
@@ -122,9 +121,9 @@ pub(crate) fn assign(
     let at = binder.at(pos);
     let expr = binder.resolver.coerce(expr, &column.ty, CoercionContext::Assignment);
     expr.map_err(|e| match e.position {
-        Some(_) => SqlError::from(e),
-        None if binder.at(pos).is_some() => SqlError::from(e.at(at)),
-        None => SqlError::from(e),
+        Some(_) => e,
+        None if binder.at(pos).is_some() => e.at(at),
+        None => e,
     })
 }
 

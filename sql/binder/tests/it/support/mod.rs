@@ -58,13 +58,13 @@ impl World {
         let mut change = CatalogChange::new(&self.catalog, self.database, self.role, &path);
         match *ddl {
             DdlPlan::CreateTable { table, .. } => {
-                drop(table::create_table(&mut change, table).expect(sql))
+                table::create_table(&mut change, table).expect(sql);
             }
             DdlPlan::CreateIndex { index, .. } => {
-                drop(table::create_index(&mut change, index).expect(sql))
+                table::create_index(&mut change, index).expect(sql);
             }
             DdlPlan::CreateView { view, .. } => {
-                drop(view::create_view(&mut change, view).expect(sql))
+                view::create_view(&mut change, view).expect(sql);
             }
             other => panic!("{sql}: {other:?}"),
         }

@@ -82,7 +82,7 @@ fn named_config(name: &str, _: &TableDescriptor, _: &[Datum]) -> SqlResult<Confi
         let message = format!("text search configuration name \"{name}\" must be schema-qualified");
         return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
-    Ok(Config::parse(name)?)
+    Config::parse(name)
 }
 
 fn config_in_column(name: &str, table: &TableDescriptor, row: &[Datum]) -> SqlResult<Config> {

@@ -57,7 +57,7 @@ impl StandardTemplate {
         let timestamp = || -> Result<i64> {
             let local = datetime::date_to_timestamp(found.date(input)?)?;
             let shift = found.time(input)? - i64::from(offset) * MICROS_PER_SECOND;
-            Ok(datetime::checked_timestamp(i128::from(local) + i128::from(shift))?)
+            datetime::checked_timestamp(i128::from(local) + i128::from(shift))
         };
         let value = match (self.has_date, self.has_time, self.has_zone) {
             (true, true, true) => Datum::Timestamptz(timestamp()?),

@@ -69,18 +69,18 @@ fn input_and_output(ty: &SqlType) -> [Subject; 3] {
             "binary input",
             Source::Bytes(ty.clone()),
             Box::new(move |args, _| {
-                Ok(datum::binary::decode(&binary, args[0].as_bytes().unwrap()).map(drop)?)
+                datum::binary::decode(&binary, args[0].as_bytes().unwrap()).map(drop)
             }),
         ),
         subject(
             "output",
             Source::Value(ty.clone()),
             Box::new(move |args, ctx| {
-                Ok(metering::bounded(0, || {
+                metering::bounded(0, || {
                     datum::binary::encode(&args[0], &output.ty, &mut Vec::new());
                     datum::text::format(&args[0], &output.ty, ctx.types, &mut String::new());
                     Ok::<_, SqlError>(())
-                })?)
+                })
             }),
         ),
     ]

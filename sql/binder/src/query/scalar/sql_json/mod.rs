@@ -173,12 +173,12 @@ fn json_input(binder: &mut Binder<'_>, ast: &Ast, format: JsonFormat) -> Result<
 }
 
 fn json_cast(binder: &Binder<'_>, value: Expr, to: SqlType) -> Result<Expr> {
-    Ok(binder.resolver.coerce(value, &to.into(), CoercionContext::Explicit)?)
+    binder.resolver.coerce(value, &to.into(), CoercionContext::Explicit)
 }
 
 fn utf8_conversion(binder: &Binder<'_>, function: &str, value: Expr, pos: Pos) -> Result<Expr> {
     let args = vec![value, Expr::unknown("UTF8", None::<u32>)];
-    Ok(binder.resolver.resolve_scalar(function, args, binder.at(pos))?)
+    binder.resolver.resolve_scalar(function, args, binder.at(pos))
 }
 
 fn json_returning(binder: &Binder<'_>, json: &JsonCall) -> Result<Option<ColumnType>> {
