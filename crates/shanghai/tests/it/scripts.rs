@@ -3,9 +3,13 @@
 //! A script whose first line begins with `# PostgreSQL 15` runs at that version, and any other at 18.
 
 use crate::{binary, file};
+use std::path::PathBuf;
 use testkit::{Major, NodeProcess, Postgres, Server, psql, slt};
 
-async fn run_all([at_15, at_18]: [Server; 2]) {
+/// The scripts run on Shanghai as so many tests, each with nodes of its own.
+const SHARDS: usize = 4;
+
+fn selected_scripts() -> Vec<PathBuf> {
     let mut scripts: Vec<_> = std::fs::read_dir(file("tests/slt"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -16,6 +20,10 @@ async fn run_all([at_15, at_18]: [Server; 2]) {
     }
     scripts.sort();
     assert!(!scripts.is_empty(), "no such script in tests/slt");
+    scripts
+}
+
+async fn run_all(scripts: Vec<PathBuf>, [at_15, at_18]: [Server; 2]) {
     let mut failures = Vec::new();
     for script in scripts {
         let name = script.file_stem().unwrap().to_string_lossy().into_owned();
@@ -30,8 +38,11 @@ async fn run_all([at_15, at_18]: [Server; 2]) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn scripts_pass_on_shanghai() {
+async fn run_shard(shard: usize) {
+    let scripts = Vec::from_iter(selected_scripts().into_iter().skip(shard).step_by(SHARDS));
+    if scripts.is_empty() {
+        return;
+    }
     let nodes = Major::ALL.map(|major| {
         let flags = ["-c", "privileges=enforced", "-c", &major.setting()];
         let mut node = NodeProcess::new(binary(), Vec::new(), &flags);
@@ -39,11 +50,31 @@ async fn scripts_pass_on_shanghai() {
         node.wait_ready();
         node
     });
-    run_all(nodes.each_ref().map(NodeProcess::server)).await;
+    run_all(scripts, nodes.each_ref().map(NodeProcess::server)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_shanghai_1_of_4() {
+    run_shard(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_shanghai_2_of_4() {
+    run_shard(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_shanghai_3_of_4() {
+    run_shard(2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_shanghai_4_of_4() {
+    run_shard(3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_postgresql() {
     let servers = Major::ALL.map(Postgres::start_at);
-    run_all(servers.each_ref().map(Postgres::server)).await;
+    run_all(selected_scripts(), servers.each_ref().map(Postgres::server)).await;
 }
