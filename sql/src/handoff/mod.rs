@@ -11,7 +11,7 @@
 //! as the table stores them.
 //!
 //! `drain.rs` applies provisional writes and `resolve.rs` resolves open conflicts, each in an internal
-//! session: they may import `session`, `server` and `exec`.
+//! session.
 
 pub(crate) mod drain;
 mod failures;

@@ -1,7 +1,7 @@
 //! Schema changes as transactions.
 //!
 //! ```text
-//! locks.rs      the table locks of a change; the session takes them, and its key locks (session/schema_locks.rs)
+//! locks.rs      the table locks of a change; the session takes them, and its key locks (sql/session/src/ddl/schema_locks.rs)
 //! change.rs     plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! index_build.rs  fills new indexes; vector_build.rs builds the trees of vector indexes
 //! rewrite.rs    copies rewritten tables; pages.rs reads them ahead

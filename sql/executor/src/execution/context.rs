@@ -42,7 +42,7 @@ pub struct ExecContext {
     /// The statement has been begun: reads see its snapshot.
     pub txn: Arc<dyn KvTransaction>,
     pub snapshot: Timestamp,
-    /// The snapshot is a recent one (`session/recent.rs`).
+    /// The snapshot is a recent one (`sql/session/src/transaction/recent.rs`).
     pub is_recent: bool,
     /// How queries read at `snapshot`.
     pub read_at: ReadAt,

@@ -206,7 +206,7 @@ impl Effects {
         }
         let mut keys: Vec<Key> = wanted.keys().cloned().collect();
         keys.sort_unstable();
-        // The statement's RowShare lock keeps those out that could remove such a parent (`session/tables.rs`).
+        // The statement's RowShare lock keeps those out that could remove such a parent (`sql/session/src/prepared/tables.rs`).
         if parent.table.is_read_mostly() && !self.at_once && !ctx.is_provisional {
             keys.retain(|key| !ctx.txn.is_present_nearby(key));
         }

@@ -1,6 +1,6 @@
 //! `nextval` and `setval` in a session. `transaction/sequence_checks.rs` proves at commit that no sequence has restarted.
 //!
-//! A block of values is good up to a schema epoch (`exec/sequence.rs`). Most statements learn the current epoch with their
+//! A block of values is good up to a schema epoch (`sql/executor/src/sequence.rs`). Most statements learn the current epoch with their
 //! snapshot. A query that keeps an earlier snapshot, or reads at a replica, allocates a timestamp before its first value.
 //! A write under a kept snapshot leaves that to its commit, which then fails after another session's `setval` too.
 //!
