@@ -4,7 +4,7 @@
 //! anything that the owner of its table controls.
 
 use core_domain::token::Dot;
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -31,10 +31,10 @@ impl Failures {
             return false;
         }
         let may_be_provoked = match error.sqlstate.as_bytes() {
-            _ if error.retryable => false,
-            [b'0', b'8', ..] | [b'4', b'0', ..] | [b'5', b'8', ..] | b"53100" => false,
+            _ if error.retryable || error.sqlstate == sqlstate::DISK_FULL => false,
+            [b'0', b'8', ..] | [b'4', b'0', ..] | [b'5', b'8', ..] => false,
             // A lock that a routine waits for is not one of the write's own.
-            b"55P03" => error.context.is_some(),
+            _ if error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE => error.context.is_some(),
             [b'5', b'5', ..] if attempt.runs_user_code => return false,
             [b'5', b'3' | b'5' | b'7', ..] => true,
             _ => return false,
