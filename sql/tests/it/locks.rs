@@ -236,6 +236,23 @@ async fn a_deadlock_of_an_advisory_lock_and_a_row_is_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_victim_of_a_deadlock_of_advisory_locks_does_not_run_again() {
+    let db = Database::new();
+    let (mut a, mut b, mut gate) = (db.connect().await, db.connect().await, db.connect().await);
+    gate.run("create sequence runs; select pg_advisory_lock(3)").await;
+    a.run("select pg_advisory_lock(2)").await;
+    b.run("begin").await;
+    let locks = [1, 3, 2].map(|key| format!("pg_advisory_xact_lock({key})")).join(", ");
+    let b = waiting(&db, b, format!("select nextval('runs'), {locks}").leak()).await;
+    let a = waiting(&db, a, "select pg_advisory_lock(1)").await;
+    gate.run("select pg_advisory_unlock(3)").await;
+    let (mut b, got) = b.await.unwrap();
+    assert!(got.starts_with("ERROR 40P01"), "{got}");
+    b.expect(&[("rollback", "ROLLBACK"), ("select currval('runs')", "1\nSELECT 1")]).await;
+    assert_eq!(a.await.unwrap().1, "\nSELECT 1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_advisory_lock_that_nobody_waits_for_keeps_no_statement_from_running_again() {
     let db = Database::new();
     let (mut a, mut b, mut c) = (db.connect().await, db.connect().await, db.connect().await);

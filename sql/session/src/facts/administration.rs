@@ -58,16 +58,10 @@ impl Administration for Facts {
         }
         let hand_off = self.server.services.hand_off.get()?;
         let asker = Some(self.scope.database);
-        block_on(async {
-            tokio::select! {
-                biased;
-                resolved = hand_off.resolve(&self.server, asker, self.actor(), id, choice) => resolved.map(|(row, at)| {
-                    self.core.saw_beside(at);
-                    row
-                }),
-                error = self.interrupted() => Err(error),
-            }
-        })
+        let (row, at) =
+            self.wait_for(hand_off.resolve(&self.server, asker, self.actor(), id, choice))?;
+        self.core.saw_beside(at);
+        Ok(row)
     }
 
     fn reload_configuration(&self) -> expr::Result<()> {

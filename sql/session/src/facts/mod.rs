@@ -61,6 +61,15 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     output
 }
 
+/// Runs the work of a function. Its failure does not make the statement run again, because a rollback of the statement would not undo
+/// what its earlier calls have locked or committed.
+fn block_on_call<T>(work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+    block_on(work).map_err(|mut error| {
+        (error.retryable, error.about) = (false, None);
+        error
+    })
+}
+
 impl Facts {
     /// Returns when the statement is to end, and says why.
     async fn interrupted(&self) -> SqlError {
@@ -80,7 +89,7 @@ impl Facts {
 
     /// Waits as long as the statement may.
     pub(crate) fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
-        block_on(async {
+        block_on_call(async {
             tokio::select! {
                 biased;
                 done = work => done,
