@@ -44,9 +44,14 @@ fn packages(selection: &str) -> BTreeSet<String> {
 
 #[test]
 fn selecting_a_package_compiles_no_dependency_again() {
-    for (name, (dir, _)) in crates() {
+    let crates = crates();
+    for (name, (dir, dependencies)) in &crates {
         let manifest = std::fs::read_to_string(dir.join("Cargo.toml")).unwrap();
-        assert!(manifest.contains("workspace_hack"), "{name} must depend on workspace_hack");
+        let inherits_it = dependencies.iter().any(|other| crates.contains_key(other));
+        assert!(
+            inherits_it || manifest.contains("workspace_hack"),
+            "{name} must depend on workspace_hack"
+        );
     }
     let compiled = packages("--workspace");
     // The lowest crates above each large library, and the default member.
