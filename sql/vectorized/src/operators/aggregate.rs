@@ -1,19 +1,21 @@
 //! PostgreSQL's aggregates as functions of DataFusion.
 
+use super::counts::{Counts, distinct_count};
 use super::lower::BATCH_ROWS;
 use super::packed_states::PackedStates;
-use super::picks::Picks;
+use super::picks::picks;
 use super::row_groups::Groups;
 use super::sums::{ExactSum, FloatSum, Sums};
-use crate::arrays::arrow_type;
+use crate::arrays::{arrow_type, compares_natively};
 use arrow::array::{Array, ArrayRef, BooleanArray, new_empty_array};
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Field, FieldRef};
-use datafusion_common::{Result, ScalarValue};
+use datafusion_common::{Result, ScalarValue, internal_err};
 use datafusion_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion_expr::{
     Accumulator, AggregateUDFImpl, EmitTo, GroupsAccumulator, Signature, Volatility,
 };
+use datafusion_functions_aggregate_common::min_max::{MaxAccumulator, MinAccumulator};
 use datum::SqlType;
 use executor::rows::CallShape;
 use expr::OwnedContext;
@@ -27,6 +29,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// Which accumulator computes an aggregate.
 pub(super) enum Method {
+    Count,
+    /// Of integers of this type, without GROUP BY.
+    DistinctCount(DataType),
     /// Of integers, numerics or double precision.
     Sum {
         is_average: bool,
@@ -65,30 +70,35 @@ impl AggregateFunction {
         self.batch_rows.store(rows, Ordering::Relaxed);
     }
 
-    fn groups(&self) -> Box<dyn GroupsAccumulator> {
-        match self.step {
-            Step::Whole => self.whole_groups(),
-            step => Box::new(PackedStates::new(self.whole_groups(), self.state_types(), step)),
-        }
+    fn groups(&self) -> Result<Box<dyn GroupsAccumulator>> {
+        let whole = self.whole_groups()?;
+        Ok(match self.step {
+            Step::Whole => whole,
+            step => Box::new(PackedStates::new(whole, self.state_types(), step)),
+        })
     }
 
-    fn whole_groups(&self) -> Box<dyn GroupsAccumulator> {
+    fn whole_groups(&self) -> Result<Box<dyn GroupsAccumulator>> {
         let result = self.result.clone();
-        match &self.method {
+        Ok(match &self.method {
+            Method::Count => Box::new(Counts::default()),
+            Method::DistinctCount(_) => return internal_err!("a distinct count has no groups"),
             Method::Sum { is_average } if result == SqlType::Float8 => {
                 Box::new(Sums::<FloatSum>::new(*is_average, result))
             }
             Method::Sum { is_average } => Box::new(Sums::<ExactSum>::new(*is_average, result)),
-            Method::Pick(order) => Box::new(Picks::new(*order, result)),
+            Method::Pick(order) => picks(*order, result),
             Method::Rows(shape, context) => {
                 let batch_rows = self.batch_rows.load(Ordering::Relaxed);
                 Box::new(Groups::new(shape.clone(), context.clone(), self.runs.clone(), batch_rows))
             }
-        }
+        })
     }
 
     fn state_types(&self) -> Vec<DataType> {
-        match self.method {
+        match &self.method {
+            Method::Count => vec![DataType::Int64],
+            Method::DistinctCount(ty) => vec![DataType::new_list(ty.clone(), true)],
             Method::Sum { .. } if self.result == SqlType::Float8 => {
                 vec![DataType::Float64, DataType::Int64]
             }
@@ -135,7 +145,18 @@ impl AggregateUDFImpl for AggregateFunction {
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        let (mut groups, no_states) = (self.groups(), self.state_types());
+        match &self.method {
+            Method::DistinctCount(ty) => return distinct_count(ty),
+            Method::Pick(Some(order)) if compares_natively(&self.result) => {
+                let ty = arrow_type(&self.result);
+                return Ok(match order {
+                    Order::Less => Box::new(MinAccumulator::try_new(&ty)?),
+                    _ => Box::new(MaxAccumulator::try_new(&ty)?),
+                });
+            }
+            _ => {}
+        }
+        let (mut groups, no_states) = (self.groups()?, self.state_types());
         groups.merge_batch(&Vec::from_iter(no_states.iter().map(new_empty_array)), &[], 1)?;
         Ok(Box::new(OneGroup { groups: Mutex::new(groups), zeros: Vec::new() }))
     }
@@ -148,7 +169,7 @@ impl AggregateUDFImpl for AggregateFunction {
         &self,
         _: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn GroupsAccumulator>> {
-        Ok(self.groups())
+        self.groups()
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {

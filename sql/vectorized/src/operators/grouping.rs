@@ -11,12 +11,10 @@ use super::keys::KeyForm;
 use super::lower::{Lowered, Lowering, Slot, forget_targets, may_widen, reading};
 use super::stage::{Plan, checked, partitions};
 use super::{source, widths};
-use crate::arrays::compares_natively;
+use crate::arrays::{arrow_type, compares_natively};
 use crate::runtime_filter::RuntimeFilters;
 use datafusion_common::Result;
 use datafusion_expr::AggregateUDF;
-use datafusion_functions_aggregate::count::count_udaf;
-use datafusion_functions_aggregate::min_max::{max_udaf, min_udaf};
 use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion_physical_expr::expressions::lit;
@@ -252,19 +250,19 @@ impl Lowering {
             Step::Partial | Step::Final => call.function.arg_types.first(),
         };
         let (name, ty) = (*name, ty.map_or(&SqlType::Bool, |ty| &ty.ty));
-        // DataFusion's distinct counts of several groups free no memory when they spill.
-        if is_plain && name == "count" && (!call.distinct || (ty.is_integer() && !is_grouped)) {
-            return Ok(
-                AggregateExprBuilder::new(count_udaf(), arguments).with_distinct(call.distinct)
-            );
-        }
         let is_number = ty.is_integer() || matches!(ty, SqlType::Numeric | SqlType::Float8);
         let function = match name {
-            _ if !is_plain || call.distinct => by_rows(),
-            "min" if compares_natively(ty) => min_udaf(),
-            "max" if compares_natively(ty) => max_udaf(),
-            "min" if is_number => ours(Method::Pick(Some(Ordering::Less))),
-            "max" if is_number => ours(Method::Pick(Some(Ordering::Greater))),
+            _ if !is_plain => by_rows(),
+            "count" if !call.distinct => ours(Method::Count),
+            // DataFusion's distinct counts of several groups free no memory when they spill.
+            "count" if ty.is_integer() && !is_grouped => {
+                ours(Method::DistinctCount(arrow_type(ty)))
+            }
+            _ if call.distinct => by_rows(),
+            "min" if is_number || compares_natively(ty) => ours(Method::Pick(Some(Ordering::Less))),
+            "max" if is_number || compares_natively(ty) => {
+                ours(Method::Pick(Some(Ordering::Greater)))
+            }
             "sum" | "avg" if is_number => ours(Method::Sum { is_average: name == "avg" }),
             _ => by_rows(),
         };

@@ -15,6 +15,7 @@
 //! partitioner.rs deals rows out by their keys       spool.rs        batches that wait, in memory or in a file
 //! distributed/   plans on several nodes             packed_states.rs  the states of aggregates between nodes
 //! grouping.rs    GROUP BY and DISTINCT              aggregate.rs    our aggregates as DataFusion's functions
+//! counts.rs      count, a column at a time
 //! sums.rs        sum and avg, a column at a time    picks.rs        min and max, likewise
 //! row_groups.rs  any aggregate, row by row
 //! exchange.rs    parallel plans                     top.rs          the threshold of a top-N
@@ -24,6 +25,7 @@
 //! DataFusion's optimizer and expressions are not used, because their semantics differ from PostgreSQL's. Nothing here writes.
 
 mod aggregate;
+mod counts;
 pub mod distributed;
 mod exchange;
 mod grouping;

@@ -1,18 +1,18 @@
-//! Aggregates that pick one of their values: `min` and `max` of types that Arrow does not order as PostgreSQL does, and the value that
-//! shows a group's key.
+//! Aggregates that pick one of their values: `min`, `max`, and the value that shows a group's key.
 
 use super::aggregate::for_counted_rows;
-use crate::arrays::{ColumnBuilder, decimals, read};
+use crate::arrays::{ColumnBuilder, arrow_type, decimals, read};
 use crate::fault::from_sql;
 use crate::kernels::ordered_bits;
-use arrow::array::{ArrayRef, AsArray, BooleanArray};
-use arrow::datatypes::Float64Type;
+use arrow::array::{ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, AsArray, BooleanArray};
+use arrow::datatypes::{DataType, Float64Type, Int16Type, Int32Type, Int64Type};
 use datafusion_common::{Result, internal_err};
 use datafusion_expr::{EmitTo, GroupsAccumulator};
+use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
 use datum::{Datum, Numeric, SqlType};
 use std::cmp::Ordering;
 
-pub(super) struct Picks {
+struct Picks {
     /// A value replaces its group's if it compares so with it. With `None`, the first stays.
     order: Option<Ordering>,
     ty: SqlType,
@@ -22,10 +22,26 @@ pub(super) struct Picks {
     bytes: usize,
 }
 
-impl Picks {
-    pub fn new(order: Option<Ordering>, ty: SqlType) -> Self {
-        Self { order, ty, best: Vec::new(), bytes: 0 }
+pub(super) fn picks(order: Option<Ordering>, ty: SqlType) -> Box<dyn GroupsAccumulator> {
+    match (order, arrow_type(&ty)) {
+        (Some(order), DataType::Int16) => of_integers::<Int16Type>(order),
+        (Some(order), DataType::Int32) => of_integers::<Int32Type>(order),
+        (Some(order), DataType::Int64) => of_integers::<Int64Type>(order),
+        _ => Box::new(Picks { order, ty, best: Vec::new(), bytes: 0 }),
     }
+}
+
+fn of_integers<T: ArrowPrimitiveType<Native: Ord> + Send>(
+    order: Ordering,
+) -> Box<dyn GroupsAccumulator> {
+    let is_min = order.is_lt();
+    let pick = move |best: &mut T::Native, value: T::Native| {
+        *best = if is_min { value.min(*best) } else { value.max(*best) };
+    };
+    let worst = if is_min { T::Native::MAX_TOTAL_ORDER } else { T::Native::MIN_TOTAL_ORDER };
+    Box::new(
+        PrimitiveGroupsAccumulator::<T, _>::new(&T::DATA_TYPE, pick).with_starting_value(worst),
+    )
 }
 
 impl GroupsAccumulator for Picks {
@@ -40,9 +56,11 @@ impl GroupsAccumulator for Picks {
         best.resize(total_groups, Datum::Null);
         let floats = values.as_primitive_opt::<Float64Type>().map(|own| &own.values()[..]);
         let numerics = values.as_binary_view_opt().map(|own| &own.views()[..]);
+        let texts = values.as_string_opt::<i32>();
         // Without decoding the value, where that is possible.
         let compare = |row: usize, best: &Datum| match best {
             Datum::Float8(best) => Some(ordered_bits(floats?[row]).cmp(&ordered_bits(*best))),
+            Datum::Text(best) => Some(texts?.value(row).cmp(&**best)),
             Datum::Numeric(best) => {
                 let (mantissa, scale) = decimals::unpacked(numerics?[row])?;
                 Some(Numeric::new(mantissa.into(), scale.into()).cmp(best))
