@@ -12,7 +12,7 @@
 //! twins.rs         only one copy of a node runs
 //! registry.rs      the cluster's register of nodes, and how empty nodes get an identity
 //! decommission.rs  a node leaves for good
-//! recovery.rs      a survivor's part after a majority was lost
+//! recovery.rs      the survivors become a cluster after a majority was lost
 //! upgrade.rs       raises the cluster version
 //! settings.rs      brings live settings to the components that obey them
 //! overload.rs      starts admission control

@@ -1,4 +1,8 @@
-//! A survivor's part in a recovery. Requests and answers are [`record`]s.
+//! A survivor's part in a recovery. Requests and answers are [`record`]s. `survivors.rs` has the operator's part.
+
+mod survivors;
+
+pub use survivors::Survivors;
 
 use crate::{identity, registry};
 use anyhow::{Context, Result};
