@@ -13,8 +13,18 @@ from servers import Pair, Server, database, load_files
 RATIO_MAX = 2.0
 # Long enough for the searches to fill the caches.
 ROUND_SECONDS = 20 * settings.QUERY_SECONDS
-# It has no bar: it shows how much of an audited INSERT is the commit.
+# It has no goal: it shows how much of an audited INSERT is the commit.
 CONTROL = "plain_insert"
+TITLES = {
+    "plpgsql_loop": "A PL/pgSQL loop that reads and updates 1,000 rows, one at a time",
+    CONTROL: "INSERT of one row without a trigger",
+    "audited_insert": "INSERT of one row with an audit trigger",
+    "audited_insert_of_1000": "INSERT of 1,000 rows with that trigger",
+    "jsonb_rows": "jsonb containment: fetch the rows with a rare value",
+    "jsonb_count": "jsonb containment: count the rows with a rare and a common value",
+    "text_ranked": "Text search: the ten best rows for a word",
+    "text_count": "Text search: count the rows with a rare and a common word",
+}
 ACCOUNTS = 10_000
 CUSTOMERS = 10_000
 TAGS = 1000
@@ -32,18 +42,14 @@ PARAMETERS: queries.Parameters = {
 }
 
 
-def run(servers: Pair[Server]) -> bool:
-    right = True
+def run(servers: Pair[Server]) -> None:
     with database(servers, f"applications_{settings.SEARCH_ROWS}", load) as loaded:
         for query in queries.read("applications_queries.sql"):
-            name = f"applications: {query.name}"
             try:
-                seconds = queries.Measurement(loaded, query, PARAMETERS, prepared=True).best_round(ROUND_SECONDS)
-                report.duration(name, seconds, None if query.name == CONTROL else RATIO_MAX)
+                seconds = queries.Measurement(loaded, query, PARAMETERS, prepared=True).series(seconds=ROUND_SECONDS)
+                report.duration(TITLES[query.name], seconds, None if query.name == CONTROL else RATIO_MAX)
             except queries.DifferentAnswers as difference:
-                report.line(name, f"DIFFERENT ANSWERS: {difference}")
-                right = False
-    return right
+                report.problem(query.name, str(difference))
 
 
 def load(servers: Pair[Server]) -> None:

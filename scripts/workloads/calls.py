@@ -15,7 +15,7 @@ CALLS_PER_READ_MAX = 8
 EXECUTIONS = 5
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     """`servers.shanghai` is one node of three."""
     data = Shop(settings.SHOP_ROWS)
     with shop.shop_database(servers, data) as loaded:
@@ -28,9 +28,8 @@ def run(servers: Pair[Server]) -> bool:
             calls, reads, keys = max(counts(session, measurement.draw().text.decode()) for _ in range(EXECUTIONS))
             report.line(f"remote: {query.name}", f"{calls:4} calls for {reads} reads of {keys} keys")
             worst = max(worst, calls / reads)
-        verdict = report.bar(f"at most {CALLS_PER_READ_MAX}", worst <= CALLS_PER_READ_MAX)
-        report.line("remote: most calls for one read of a plan", f"{worst:.1f}   {verdict}")
-    return True
+    name = "The most calls to other nodes for one read in a plan, at a node that leads no range"
+    report.value(name, "calls", [worst], at_most=CALLS_PER_READ_MAX)
 
 
 def counts(session: Session, sql: str) -> tuple[int, int, int]:

@@ -6,12 +6,15 @@ must run on this machine.
 
 import re
 import subprocess
-import time
 from collections.abc import Callable
+from functools import partial
 
 import report
+import rounds
+from figures import Figure
 from schema import APPLICATION_SETUP, APPLICATION_TABLE
 from servers import Pair, Server, Session, database
+from usage import cpu_seconds
 
 SIZES = (400, 4000)
 EXECUTIONS = 200
@@ -57,18 +60,18 @@ QUERIES = {
 }
 
 
-def run(servers: Pair[Server]) -> bool:
-    agree = True
+def run(servers: Pair[Server]) -> None:
     for size in SIZES:
+        title, times = f"CPU time among {size:,} tables", {}
         with database(servers, f"catalog_{size}", loader(size)) as inside:
             sessions = Pair(*map(Session, inside))
             for name, query in QUERIES.items():
                 if sessions.postgresql.query(query.format(n=0)) != sessions.shanghai.query(query.format(n=0)):
-                    report.line(name, "the answers DIFFER")
-                    agree = False
-                seconds = Pair(*(cost(session, query, size) for session in sessions))
-                report.duration(f"{size} tables, {name}, CPU", seconds, RATIO_MAX)
-    return agree
+                    report.problem(f"{title}: {name}", "the answers DIFFER")
+                seconds = rounds.on_both(sessions, partial(cost, query, size), is_cached=True)
+                times[name] = Figure(f"{title}: {name}", "s", seconds.shanghai, seconds.postgresql, is_detail=True)
+                report.record(times[name])
+        report.summary(title, times, goals=(None, RATIO_MAX))
 
 
 def loader(size: int) -> Callable[[Pair[Server]], None]:
@@ -82,7 +85,7 @@ def loader(size: int) -> Callable[[Pair[Server]], None]:
     return load
 
 
-def cost(session: Session, query: str, size: int) -> float:
+def cost(query: str, size: int, session: Session) -> float:
     """CPU seconds of one execution."""
     process = serving_process(session)
     before = cpu_seconds(process)
@@ -96,8 +99,3 @@ def serving_process(session: Session) -> int:
         return int(session.connection.backend_pid)
     listener = subprocess.check_output(["ss", "-Hltnp", f"sport = :{session.connection.port.decode()}"], text=True)
     return int(re.findall(r"pid=(\d+)", listener)[0])
-
-
-def cpu_seconds(process: int) -> float:
-    """Of all its threads. The clock's id is what clock_getcpuclockid(3) gives on Linux."""
-    return time.clock_gettime(~process << 3 | 2)

@@ -1,16 +1,13 @@
-#!/usr/bin/python3 -B
 """The round trips that one client waits for, on three nodes in three regions.
 
 It starts the nodes itself, each behind a relay that delays what other nodes send to it. The oracle is in region a, and each
-table has a range of its own. A figure is the mean time of a transaction, divided by the time of a round trip. Beside it stands the
+table has a range of its own. A round is one transaction, whose time is divided by that of a round trip. The terminal also gets the
 mean count of `last_guarantee`, from executions of its own. QUERIES selects lines by name.
 """
 
-import argparse
 import itertools
 import random
 import re
-import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,12 +15,12 @@ from statistics import mean
 
 import report
 import settings
-from processes import wait_until
+from processes import Programs, wait_until
 from regions import ROUND_TRIP_SECONDS, cluster
-from servers import Rows, Server, Session, StatementError
+from servers import Rows, Server, Session
 
 # The regions of the client and of the tables' leaders.
-LAYOUTS = {"home": ("a", "a"), "remote": ("c", "a"), "regional": ("b", "b"), "apart": ("c", "b")}
+LAYOUTS = {"home": ("a", "a"), "regional": ("b", "b"), "remote": ("c", "a"), "apart": ("c", "b")}
 WARM_UP, EXECUTIONS, COUNTED = 8, 12, 4
 USERS, PRODUCTS, ACCOUNTS = 1000, 5000, 10_000
 
@@ -98,24 +95,26 @@ def checkout(run: Run) -> None:
 class Work:
     name: str
     transaction: Callable[[Run], object]
-    # In the order home, regional, remote, apart.
-    bars: tuple[int, int, int, int]
+    # In the order of LAYOUTS.
+    goals: tuple[int, int, int, int]
     setup: str = ""
 
-    def bar(self, layout: str) -> int:
-        return self.bars[["home", "regional", "remote", "apart"].index(layout)]
+    def round_trips_max(self, layout: str) -> float:
+        """With a margin for the nodes' own work."""
+        goal = self.goals[list(LAYOUTS).index(layout)]
+        return goal + max(0.15 * goal, 0.7)
 
 
 OPTIMISTIC = "SET default_transaction_isolation = serializable; SET locking = optimistic"
 WORKS = [
-    Work("read by key", read_by_key, (0, 1, 1, 2)),
-    Work("join of four tables", join, (0, 1, 2, 2)),
+    Work("Read by key", read_by_key, (0, 1, 1, 2)),
+    Work("Join of four tables by index", join, (0, 1, 2, 2)),
     Work("UPDATE by key", update, (1, 2, 2, 3)),
-    Work("INSERT", insert, (1, 2, 3, 4)),
+    Work("INSERT with a serial, a unique and a foreign key", insert, (1, 2, 3, 4)),
     Work("TPC-B", tpcb, (1, 3, 7, 8)),
-    Work("checkout", checkout, (1, 4, 20, 21)),
-    Work("checkout, causal", checkout, (1, 2, 15, 16), "SET consistency = causal"),
-    Work("checkout, optimistic", checkout, (2, 4, 8, 8), OPTIMISTIC),
+    Work("Checkout", checkout, (1, 4, 20, 21)),
+    Work("Checkout, `causal`", checkout, (1, 2, 15, 16), "SET consistency = causal"),
+    Work("Checkout, SERIALIZABLE with optimistic locking", checkout, (2, 4, 8, 8), OPTIMISTIC),
 ]
 
 
@@ -151,10 +150,8 @@ def measure(work: Work, layout: str, server: Server) -> None:
     session.query(work.setup)
     trips = [timed(work, session) for _ in range(WARM_UP + EXECUTIONS)][WARM_UP:]
     count = mean(sum(counted(work, session)) for _ in range(COUNTED))
-    bar = work.bar(layout)
-    verdict = report.bar(f"about {bar}", mean(trips) <= bar + max(0.15 * bar, 0.7))
-    figures = f"round trips {mean(trips):5.1f}   at worst {max(trips):5.1f}   counted {count:5.1f}"
-    report.line(f"{layout}: {work.name}", f"{figures}   {verdict}")
+    report.value(work.name, "round trips", trips, layout.capitalize(), at_most=work.round_trips_max(layout))
+    report.line("  counted by last_guarantee", f"{count:.1f}")
 
 
 def run_all(servers: dict[str, Server]) -> None:
@@ -163,24 +160,13 @@ def run_all(servers: dict[str, Server]) -> None:
     for table in TABLES:
         home.psql("-c", f"ALTER TABLE {table} SPLIT APART")
     for layout, (client, leaders) in LAYOUTS.items():
-        if works := [work for work in WORKS if re.search(settings.QUERIES, f"{layout}: {work.name}")]:
+        if works := [work for work in WORKS if re.search(settings.QUERIES, f"{layout}: {work.name}", re.IGNORECASE)]:
             place_leaders(home, leaders)
         for work in works:
             measure(work, layout, servers[client])
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
+def run(programs: Programs) -> None:
     random.seed(1)
-    try:
-        with cluster(parser.parse_args().binary) as regions:
-            run_all(regions.servers)
-    except StatementError as error:
-        print(f"distance FAILED: {error}")
-        return 1
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    with cluster(programs.binary) as regions:
+        run_all(regions.servers)

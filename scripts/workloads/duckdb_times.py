@@ -1,7 +1,7 @@
 """Loads tables into DuckDB's memory and times queries there. It runs in DuckDB's own environment.
 
 Standard input has a JSON object with the statements to `load`, the `queries` by name and the number of
-`rounds`. Standard output gets the best seconds of each query.
+`rounds`. Standard output gets the seconds of each query: its first run, and then each round.
 """
 
 import json
@@ -21,8 +21,7 @@ def main() -> None:
         connection.execute(sql).fetchall()
         return time.perf_counter() - start
 
-    best = {name: min(seconds(sql) for _ in range(job["rounds"] + 1)) for name, sql in job["queries"].items()}
-    json.dump(best, sys.stdout)
+    json.dump({name: [seconds(sql) for _ in range(1 + job["rounds"])] for name, sql in job["queries"].items()}, sys.stdout)
 
 
 if __name__ == "__main__":

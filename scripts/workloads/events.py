@@ -6,51 +6,54 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 
 import events_data
 import queries
 import report
 import reports
+import rounds
 import settings
+from figures import Figure, Series
 from servers import Pair, Server, Session
 
 ROWS_PER_SECOND = 1000
 ROWS_PER_STATEMENT = 10
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     rows, asked = settings.EVENT_ROWS, queries.read("events_queries.sql")
     load = reports.loaded(servers, f"events_{rows}", "events_load.sql", lambda to: events_data.write(to, rows), asked)
     with load as (both, limits):
         for server in both:
             server.psql("-c", f'ALTER DATABASE "events_{rows}" SET timezone = UTC')
-        seconds = queries.measure("events", both, asked, {}, prepared=False)
-        reports.against_duckdb("events", seconds, limits)
+        times = queries.measure("Events", both, asked, {}, prepared=False, rounds=settings.LONG_ROUNDS)
+        report.summary("Events", times)
+        reports.against_duckdb("Events", times, limits)
         # The changes would make the two servers differ in the next run.
-        return len(seconds) == len(asked) and (settings.KEEP_DATA or run_while_changing(both.shanghai, asked))
+        if len(times) == len(asked) and not settings.KEEP_DATA:
+            run_while_changing(both.shanghai, asked)
 
 
-def run_while_changing(server: Server, asked: Sequence[queries.Query]) -> bool:
-    session = Session(server)
-    quiet = mean_seconds(session, asked)
+def run_while_changing(server: Server, asked: Sequence[queries.Query]) -> None:
+    session, title = Session(server), f"Events during {ROWS_PER_SECOND:,} updates a second"
+    quiet = passes(session, asked)
     with changing(server):
-        busy = mean_seconds(session, asked)
+        busy = passes(session, asked)
         differing = [query.name for query in asked if not equals_row_store(session, query)]
-    report.time_ratios("events: changing, against quiet", {name: busy[name] / quiet[name] for name in quiet}, 2)
-    report.line("events: changing, unlike the row store", f"{differing}   {report.bar('none', not differing)}")
-    return not differing
+    times = {name: Figure(name, "s", busy[name], quiet[name], "With", "Without") for name in quiet}
+    report.summary(title, times, goals=(2, None))
+    if differing:
+        report.problem(title, f"{differing} DIFFER from the row store")
 
 
-def mean_seconds(session: Session, asked: Sequence[queries.Query]) -> dict[str, float]:
-    """Runs all queries in turn for CHANGE_SECONDS."""
-    totals, passes = dict.fromkeys((query.name for query in asked), 0.0), 0
-    while sum(totals.values()) < settings.CHANGE_SECONDS:
+def passes(session: Session, asked: Sequence[queries.Query]) -> dict[str, Series]:
+    """Runs all queries in turn for CHANGE_SECONDS. Each pass is a round."""
+    seconds: dict[str, list[float]] = {query.name: [] for query in asked}
+    while seconds and sum(map(sum, seconds.values())) < settings.CHANGE_SECONDS:
         for query in asked:
-            start = time.perf_counter()
-            session.execute(query.sql.encode())
-            totals[query.name] += time.perf_counter() - start
-        passes += 1
-    return {name: total / passes for name, total in totals.items()}
+            seconds[query.name].append(rounds.seconds_of(partial(session.execute, query.sql.encode())))
+    return {name: Series(values) for name, values in seconds.items()}
 
 
 def equals_row_store(session: Session, query: queries.Query) -> bool:

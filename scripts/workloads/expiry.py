@@ -1,17 +1,16 @@
-#!/usr/bin/python3 -B
-"""What TPC-B keeps while a million expired rows are deleted from among as many others. It starts its nodes itself."""
+"""What TPC-B keeps while expired rows are deleted from among as many others. It starts its nodes itself."""
 
-import argparse
-import statistics
 import time
 
+import pgbench
 import report
 import settings
-from feeds import REST_SECONDS, SCALE, cluster, share
+from feeds import CLUSTERS, REST_SECONDS
+from figures import Series
+from processes import Programs, cluster
 from servers import Server, Session, StatementError
-from size import pgbench, throughput
 
-ROWS = 1_000_000
+ROWS = settings.ROWS
 LOAD = f"""
     CREATE TABLE carts (id int PRIMARY KEY, ends timestamptz, content text);
     INSERT INTO carts SELECT n, now() + (n % 2) * interval '1 day', md5(n::text) FROM generate_series(1, {2 * ROWS}) n"""
@@ -19,33 +18,28 @@ LOAD = f"""
 
 def measure(name: str, server: Server) -> None:
     def rates() -> list[float]:
-        return [throughput("tpcb-like", server) for _ in range(settings.ROUNDS)]
+        return [pgbench.tpcb(server) for _ in range(settings.ROUNDS)]
 
     def is_true(condition: str) -> bool:
         return Session(server).query(f"SELECT {condition}") == [("t",)]
 
-    pgbench(server, "-i", "-q", "-s", SCALE)
+    pgbench.load(server)
     server.psql("-c", LOAD, "-c", "ANALYZE")
     time.sleep(REST_SECONDS)
-    before, during, began = rates(), [], time.monotonic()
+    before, began = rates(), time.monotonic()
     server.psql("-c", "ALTER TABLE carts SET (ttl_expiration_expression = 'ends')")
+    during = [pgbench.tpcb(server)]
     while not is_true("status NOT IN ('pending', 'running') FROM shanghai.jobs WHERE kind = 'expiry'"):
-        during.append(throughput("tpcb-like", server))
+        during.append(pgbench.tpcb(server))
     seconds = time.monotonic() - began
-    alone = statistics.mean(before + rates())
+    alone = before + rates()
     if not is_true(f"count(*) = {ROWS} AND min(id % 2) = 1 FROM carts"):
         raise StatementError(name, "the rows that are left are not those that have not expired")
-    share(f"{name}: TPC-B while rows expire", [rate / alone for rate in during], 0.8)
-    report.line(f"{name}: a million rows expire, s", f"{seconds:.0f}")
+    report.cost(f"TPC-B while {ROWS:,} rows expire, {name}", Series(during), Series(alone), 0.8)
+    report.value("Time until the rows are gone", "s", [seconds], name.capitalize())
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    for name, count in (("one node", 1), ("three nodes", 3)):
-        with cluster(parser.parse_args().binary, count) as node:
-            measure(name, node.server)
-
-
-if __name__ == "__main__":
-    main()
+def run(programs: Programs) -> None:
+    for name, count in CLUSTERS.items():
+        with cluster(programs.binary, count) as nodes:
+            measure(name, nodes[0].server)

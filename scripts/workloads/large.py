@@ -1,13 +1,9 @@
-#!/usr/bin/python3 -B
 """How the time and the memory of work on a whole database grow with ten times the rows.
 
 For each size it starts a node in a control group, loads pgbench's tables, backs them up and restores them. It then adds a
 node and moves the database there. The limit fixes the nodes' caches, which would otherwise grow into the machine's memory.
 """
 
-import argparse
-import re
-import sys
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -17,11 +13,13 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pgbench
 import report
 import settings
-from processes import Node, NoMemoryLimit, memory_limit, node, wait_until
+import usage
+from figures import Figure, Series
+from processes import Node, Programs, memory_limit, node, wait_until
 from servers import Server, Session, StatementError
-from size import pgbench
 
 MEGABYTES = 4096
 GROWTH = 10
@@ -32,34 +30,29 @@ SAMPLE_SECONDS = 0.1
 MOVE_SECONDS_MAX = 3600
 # So little of an erased database may stay in files that it shares.
 ERASED_BYTES_MAX = 40 << 20
-ACCOUNTS_PER_SCALE = 100_000
 
 
 @dataclass(frozen=True)
 class Cost:
     seconds: float
     # The peak of the larger node, without the pages of files.
-    megabytes: int
-
-
-def anonymous_megabytes(of: Node) -> int:
-    status = Path(f"/proc/{of.process.pid}/status").read_text()
-    return sum(int(kilobytes) for kilobytes in re.findall(r"^RssAnon:\s+(\d+)", status, re.MULTILINE)) >> 10
+    megabytes: float
 
 
 def measure(nodes: Sequence[Node], work: Callable[[], object]) -> Cost:
-    started, peak = time.perf_counter(), 0
+    started, peak = time.perf_counter(), 0.0
     with ThreadPoolExecutor(1) as executor:
         working = executor.submit(work)
-        while wait([working], SAMPLE_SECONDS).not_done:
-            peak = max(peak, *map(anonymous_megabytes, nodes))
+        while not (peak and working.done()):
+            peak = max(peak, *(usage.megabytes(each.pid, "RssAnon") for each in nodes))
+            wait([working], SAMPLE_SECONDS)
         working.result()
     return Cost(time.perf_counter() - started, peak)
 
 
 def check_last_account(server: Server, scale: int) -> None:
     found = Session(server).query("SELECT max(aid) FROM pgbench_accounts")
-    if found != [(str(scale * ACCOUNTS_PER_SCALE),)]:
+    if found != [(str(scale * pgbench.ACCOUNTS_PER_SCALE),)]:
         raise StatementError(server.name, f"the last account is {found}")
 
 
@@ -86,9 +79,9 @@ def costs(binary: str, scale: int) -> dict[str, Cost]:
         run("ALTER DATABASE bank SET replica_localities = 'zone=a'")
         backups = Path(name, "backups").as_uri()
         found = {
-            "load": measure([first], partial(pgbench, bank, "-i", "-q", "-s", str(scale))),
-            "backup": measure([first], partial(run, f"BACKUP INTO '{backups}'")),
-            "restore": measure([first], partial(run, f"RESTORE DATABASE bank FROM '{backups}' AS restored")),
+            "`pgbench -i`": measure([first], partial(pgbench.load, bank, scale)),
+            "Backup": measure([first], partial(run, f"BACKUP INTO '{backups}'")),
+            "Restore": measure([first], partial(run, f"RESTORE DATABASE bank FROM '{backups}' AS restored")),
         }
         check_last_account(first.server.with_database("restored"), scale)
         run("DROP DATABASE restored")
@@ -97,35 +90,18 @@ def costs(binary: str, scale: int) -> dict[str, Cost]:
         wait_until(first.server, f"(SELECT {dropped}) < {ERASED_BYTES_MAX}", MOVE_SECONDS_MAX)
         # Replicas move only in a cluster of three.
         _, added = (start(zone, f"--join={first.rpc_address}") for zone in "cb")
-        found["a node added"] = measure([first, added], partial(move_to_added_node, first.server))
+        found["A move to an added node"] = measure([first, added], partial(move_to_added_node, first.server))
         check_last_account(added.server.with_database("bank"), scale)
         return found
 
 
-def compare(name: str, small: Cost, large: Cost) -> None:
-    ratio = large.seconds / small.seconds
-    verdict = report.bar(f"at most {TIME_RATIO_MAX}", ratio <= TIME_RATIO_MAX)
-    report.line(f"large: {name}, s", f"{small.seconds:10.1f} {large.seconds:10.1f}   ratio {ratio:.1f}   {verdict}")
-    verdict = report.bar("no more", large.megabytes <= MEMORY_RATIO_MAX * small.megabytes)
-    report.line(f"large: {name}, MB", f"{small.megabytes:10} {large.megabytes:10}   {verdict}")
+def compare(name: str, unit: str, small: float, large: float, at_most: float) -> None:
+    columns = f"Scale {settings.SIZE_SCALE * GROWTH:,}", f"Scale {settings.SIZE_SCALE:,}"
+    report.record(Figure(name, unit, Series([large]), Series([small]), *columns), at_most=at_most)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    binary = parser.parse_args().binary
-    try:
-        small, large = (costs(binary, settings.SIZE_SCALE * factor) for factor in (1, GROWTH))
-    except NoMemoryLimit as error:
-        print(f"large SKIPPED: {error}")
-        return 0
-    except StatementError as error:
-        print(f"large FAILED: {error}")
-        return 1
+def run(programs: Programs) -> None:
+    small, large = (costs(programs.binary, settings.SIZE_SCALE * factor) for factor in (1, GROWTH))
     for name, cost in small.items():
-        compare(name, cost, large[name])
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        compare(name, "s", cost.seconds, large[name].seconds, TIME_RATIO_MAX)
+        compare(f"{name}: memory", "MB", cost.megabytes, large[name].megabytes, MEMORY_RATIO_MAX)

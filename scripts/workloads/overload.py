@@ -6,13 +6,13 @@ import subprocess
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from tempfile import TemporaryDirectory
 from threading import Event
 
+import pgbench
 import report
 import settings
-from psycopg import conninfo  # type: ignore[import-not-found, unused-ignore]
+from figures import Figure, Series
 from servers import Pair, Server, Session, StatementError
 
 # For each node. Ten times the last one fits into max_connections.
@@ -24,14 +24,14 @@ RATIO_MIN = 0.8
 # A thread of pgbench polls all of its connections after every reply.
 CLIENTS_PER_THREAD = 16
 ERRORS_SHOWN = 5
+# Long enough for the queues to fill.
+ROUND_SECONDS = 2 * settings.SECONDS_EACH
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     """`servers.shanghai` is one node of three."""
     first = servers.shanghai
-    loaded = pgbench(first, "-i", "-q", "-s", str(settings.OVERLOAD_SCALE))
-    if loaded.returncode != 0:
-        raise StatementError(first.name, loaded.stderr[-2000:])
+    pgbench.load(first, settings.OVERLOAD_SCALE)
     addresses = Session(first).query("SELECT sql_address, http_address FROM shanghai.nodes")
     nodes = [at_address(first, str(sql)) for sql, _ in addresses]
     metrics = [f"http://{http}/metrics" for _, http in addresses]
@@ -39,39 +39,30 @@ def run(servers: Pair[Server]) -> bool:
     # Lets the leaders spread and the caches fill.
     throughput(nodes, CLIENTS[0], errors)
     rates = {clients: throughput(nodes, clients, errors) for clients in CLIENTS}
-    best = max(rates.values())
-    saturating = min(clients for clients, rate in rates.items() if rate >= SATURATED * best)
+    best = max(rates, key=lambda clients: rates[clients])
+    saturating = min(clients for clients, rate in rates.items() if rate >= SATURATED * rates[best])
     report.line("overload: tps by clients of each node", "   ".join(f"{n}: {rate:.0f}" for n, rate in rates.items()))
     doubt = "   or more: the throughput was still rising" if saturating == CLIENTS[-1] else ""
     report.line("overload: clients of each node that saturate", f"{saturating}{doubt}")
+    baseline = Series([throughput(nodes, best, errors) for _ in range(settings.LONG_ROUNDS)])
 
     before = elections(metrics)
     overloaded, jobs = throughput_beside_jobs(nodes, OVERLOAD * saturating, errors)
     held = elections(metrics) - before
-    ratio = overloaded / best
-    report.line(
-        f"overload: {OVERLOAD * saturating} clients of each node, and jobs",
-        f"{overloaded:.0f} tps   ratio {ratio:.2f}   {report.bar(f'at least {RATIO_MIN}', ratio >= RATIO_MIN)}",
-    )
-    report.line("overload: errors, 58030 included", f"{len(errors)}   {report.bar('none', not errors)}")
-    report.line("overload: elections and leader transfers", f"{held}   {report.bar('none', held == 0)}")
+    columns = f"{OVERLOAD * saturating} clients of each node, and jobs", f"{best} clients of each node"
+    report.record(Figure("Simple-update", "transactions/s", overloaded, baseline, *columns), at_least=RATIO_MIN)
+    report.value("Elections and leader transfers under overload", "elections", [held], at_most=0)
     report.line("overload: seconds until the jobs had ended", f"{jobs:.0f}")
-    for error in errors[:ERRORS_SHOWN]:
-        print(error)
-    return not errors
+    if errors:
+        report.problem("overload", "\n".join([f"{len(errors)} ERRORS, 58030 included", *errors[:ERRORS_SHOWN]]))
 
 
 def at_address(server: Server, address: str) -> Server:
     host, port = address.rsplit(":", 1)
-    return replace(server, connection_string=conninfo.make_conninfo(server.connection_string, host=host, port=port))
+    return server.with_parameters(host=host, port=port)
 
 
-def pgbench(server: Server, *arguments: str) -> subprocess.CompletedProcess[str]:
-    command = ["pgbench", *arguments, server.connection_string]
-    return subprocess.run(command, capture_output=True, text=True, check=False)
-
-
-def throughput(nodes: list[Server], clients: int, errors: list[str], seconds: int = settings.SECONDS_EACH) -> float:
+def throughput(nodes: list[Server], clients: int, errors: list[str]) -> float:
     """Transactions a second of all nodes together. The script has no hot rows, which would be the limit otherwise.
 
     Any error but a serialization failure ends its client, and is added to `errors`.
@@ -81,7 +72,8 @@ def throughput(nodes: list[Server], clients: int, errors: list[str], seconds: in
     threads = max(1, clients // CLIENTS_PER_THREAD)
 
     def of_node(node: Server) -> float:
-        done = pgbench(node, *options, f"-c{clients}", f"-j{threads}", f"-T{seconds}")
+        command = ["pgbench", *options, f"-c{clients}", f"-j{threads}", f"-T{ROUND_SECONDS}", node.connection_string]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
         rates = re.findall(r"^tps = ([\d.]+)", done.stdout, re.MULTILINE)
         aborted = re.findall(r"client \d+ .*aborted.*", done.stderr)
         if not rates or (done.returncode != 0 and not aborted):
@@ -93,7 +85,7 @@ def throughput(nodes: list[Server], clients: int, errors: list[str], seconds: in
         return sum(pool.map(of_node, nodes))
 
 
-def throughput_beside_jobs(nodes: list[Server], clients: int, errors: list[str]) -> tuple[float, float]:
+def throughput_beside_jobs(nodes: list[Server], clients: int, errors: list[str]) -> tuple[Series, float]:
     """The throughput while backups and index builds follow each other, and the seconds until the last of them had ended."""
     is_over = Event()
 
@@ -112,12 +104,12 @@ def throughput_beside_jobs(nodes: list[Server], clients: int, errors: list[str])
             pool.submit(repeat, nodes[2], "CREATE INDEX CONCURRENTLY overload_{} ON pgbench_accounts (bid)"),
         ]
         try:
-            rate = throughput(nodes, clients, errors, settings.SECONDS_EACH * settings.ROUNDS)
+            rates = Series([throughput(nodes, clients, errors) for _ in range(settings.LONG_ROUNDS)])
         finally:
             is_over.set()
         for job in jobs:
             job.result()
-    return rate, time.monotonic() - began
+    return rates, time.monotonic() - began
 
 
 def elections(metrics: list[str]) -> int:

@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from servers import Server, Session, StatementError
 
@@ -23,10 +24,21 @@ class NoMemoryLimit(Exception):
 
 
 @dataclass(frozen=True)
-class Node:
+class Programs:
+    binary: str
+    # The directory of PostgreSQL's programs.
+    postgresql: Path
+
+
+@dataclass(frozen=True)
+class Started:
     server: Server
+    pid: int
+
+
+@dataclass(frozen=True)
+class Node(Started):
     rpc_address: str
-    process: "subprocess.Popen[bytes]"
 
 
 def free_ports(count: int) -> list[int]:
@@ -94,6 +106,23 @@ def memory_limit(megabytes: int) -> Iterator[list[str]]:
 
 
 @contextmanager
+def cluster(binary: str, count: int, *flags: str) -> Iterator[list[Node]]:
+    """One or three new nodes, each with a replica of every range."""
+    with TemporaryDirectory() as directory, ExitStack() as stack:
+        ports = free_ports(3 * count)
+        join = ["--join=" + ",".join(f"127.0.0.1:{port}" for port in ports[1::3])] if count > 1 else []
+        nodes = [
+            stack.enter_context(
+                starting_node([binary], Path(directory, str(at)), ports[at : at + 3], *join, *flags, stop=signal.SIGKILL)
+            )
+            for at in range(0, len(ports), 3)
+        ]
+        for each in nodes:
+            wait_until(each.server, f"min(cardinality(voters)) = {count} FROM shanghai.ranges")
+        yield nodes
+
+
+@contextmanager
 def node(command: list[str], directory: Path, *flags: str) -> Iterator[Node]:
     """A node that answers. `command` ends with the binary."""
     with starting_node(command, directory, free_ports(3), *flags) as started:
@@ -102,11 +131,13 @@ def node(command: list[str], directory: Path, *flags: str) -> Iterator[Node]:
 
 
 @contextmanager
-def starting_node(command: list[str], directory: Path, ports: list[int], *flags: str) -> Iterator[Node]:
+def starting_node(
+    command: list[str], directory: Path, ports: list[int], *flags: str, stop: signal.Signals = signal.SIGTERM
+) -> Iterator[Node]:
     """A node that may not answer yet. The ports are for SQL, other nodes and HTTP."""
     sql, rpc, http = (f"127.0.0.1:{port}" for port in ports)
     addresses = [f"--sql-addr={sql}", f"--rpc-addr={rpc}", f"--http-addr={http}"]
     options = [f"--data-dir={directory}", "--log=error", *addresses, *flags]
-    with running(*command, "start", *options, stop=signal.SIGTERM) as process:
+    with running(*command, "start", *options, stop=stop) as process:
         server = Server("shanghai", f"postgresql://shanghai@{sql}/shanghai?sslmode=disable")
-        yield Node(server, rpc, process)
+        yield Node(server, process.pid, rpc)

@@ -19,6 +19,7 @@ from itertools import zip_longest
 
 import report
 import settings
+from figures import Figure, Series
 from servers import (
     HERE,
     QUERY_CANCELED,
@@ -69,55 +70,30 @@ def read(file: str) -> list[Query]:
 
 
 def measure(
-    title: str, servers: Pair[Server], queries: Sequence[Query], parameters: Parameters, prepared: bool
-) -> dict[str, Pair[float]]:
-    """Prints a line for each query. Returns seconds per execution of those that were answered right."""
-    seconds = {}
+    title: str,
+    servers: Pair[Server],
+    queries: Sequence[Query],
+    parameters: Parameters,
+    prepared: bool,
+    rounds: int = settings.ROUNDS,
+) -> dict[str, Figure]:
+    """Reports each query as a detail. Returns the seconds per execution of those that were answered right."""
+    times = {}
     for query in queries:
         name = f"{title}: {query.name}"
         try:
-            seconds[query.name] = Measurement(servers, query, parameters, prepared).best_round()
-            report.duration(name, seconds[query.name])
+            seconds = Measurement(servers, query, parameters, prepared).series(rounds)
         except DifferentAnswers as difference:
-            report.line(name, f"DIFFERENT ANSWERS: {difference}")
+            report.problem(name, str(difference))
         except StatementError as error:
             timed_out = error.sqlstate == QUERY_CANCELED
-            report.line(
+            report.problem(
                 name, f"TIMED OUT after {settings.QUERY_TIMEOUT:g} s: {error}" if timed_out else f"FAILED: {error}"
             )
-    report.line(
-        f"{title}: answered right",
-        f"{len(seconds)} of {len(queries)}   {report.bar('all', len(seconds) == len(queries))}",
-    )
-    return seconds
-
-
-def first_run(servers: Pair[Server], queries: Sequence[Query]) -> Pair[float] | None:
-    """The total seconds of one execution of each query, without parameters. None if one fails."""
-    try:
-        seconds = [Measurement(servers, query, {}, prepared=False).run(1) for query in queries]
-    except (DifferentAnswers, StatementError) as error:
-        report.line("first run", f"FAILED: {error}")
-        return None
-    return Pair(sum(each.postgresql for each in seconds), sum(each.shanghai for each in seconds))
-
-
-def summarize(
-    title: str, seconds: Mapping[str, Pair[float]], asked: int, *, total: bool, bars: tuple[float, float | None]
-) -> None:
-    """Prints the total or the geometric mean, and the worst ratio, each against its bar."""
-    if not seconds:
-        return
-    combine: Callable[[list[float]], float] = sum if total else statistics.geometric_mean
-    overall = Pair(
-        combine([each.postgresql for each in seconds.values()]), combine([each.shanghai for each in seconds.values()])
-    )
-    worst = max(seconds, key=lambda name: seconds[name].shanghai / seconds[name].postgresql)
-    # Figures that leave out a failed query meet no bar.
-    complete = len(seconds) == asked
-    kind = "total" if total else "geometric mean"
-    report.duration(f"{title}: {kind} of {len(seconds)}", overall, bars[0] if complete else None)
-    report.duration(f"{title}: worst, {worst}", seconds[worst], bars[1] if complete else None)
+        else:
+            times[query.name] = Figure(name, "s", seconds.shanghai, seconds.postgresql, is_detail=True)
+            report.record(times[query.name])
+    return times
 
 
 class Measurement:
@@ -130,20 +106,20 @@ class Measurement:
         self.prepared = prepared
         self.random = random.Random(f"{query.name} {prepared}")
 
-    def best_round(self, seconds: float = settings.QUERY_SECONDS) -> Pair[float]:
+    def series(self, rounds: int = settings.ROUNDS, seconds: float = settings.QUERY_SECONDS) -> Pair[Series]:
+        """Seconds per execution: of the first one, and in each round after a warm-up."""
         if self.prepared:
             statement = self.draw().statement
             for session in self.sessions:
                 session.prepare(b"query", statement)
-        warm_up = [self.run(1)]
+        first = self.run(1)
+        # If a query is slow on both servers, its first run is warm-up enough.
+        warm_up = [first if min(first) >= WARM_UP_SECONDS else self.run(1)]
         while len(warm_up) < WARM_UP_EXECUTIONS_MAX and sum(map(max, warm_up)) < WARM_UP_SECONDS:
             warm_up.append(self.run(1))
         executions = min(int(seconds / statistics.median(map(max, warm_up))), ROUND_EXECUTIONS_MAX)
-        # If a query is slow on both servers, cold caches matter little and its one warm-up is a round.
-        rounds = warm_up if min(warm_up[0]) >= WARM_UP_SECONDS else []
-        while len(rounds) < settings.ROUNDS:
-            rounds.append(self.run(max(executions, 1)))
-        return Pair(min(each.postgresql for each in rounds), min(each.shanghai for each in rounds))
+        measured = [self.run(max(executions, 1)) for _ in range(rounds)]
+        return Pair(*(Series(values, cold) for cold, *values in zip(first, *measured, strict=True)))
 
     def run(self, count: int) -> Pair[float]:
         """Seconds per execution of a batch. The answers to its last execution are compared."""
@@ -153,7 +129,7 @@ class Measurement:
         for number, (left, right) in enumerate(zip_longest(rows_of(expected), rows_of(actual)), 1):
             if left != right:
                 sql = " ".join(batch[-1].text.decode().split())
-                raise DifferentAnswers(f"row {number} is {left} on postgresql and {right} on shanghai: {sql}")
+                raise DifferentAnswers(f"DIFFERENT ANSWERS: row {number} is {left} on postgresql and {right} on shanghai: {sql}")
         return Pair(postgresql_seconds / count, shanghai_seconds / count)
 
     def timed(self, session: Session, batch: Sequence[Execution]) -> tuple[float, Result]:

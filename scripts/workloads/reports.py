@@ -5,12 +5,14 @@ import re
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import queries
 import report
 import settings
 import tools
+from figures import Figure, Series
 from servers import HERE, Pair, Server, database, load_files
 
 DUCKDB_VERSION = "2.0.1"
@@ -20,9 +22,9 @@ DUCKDB_RATIO_MAX = 3
 @contextmanager
 def loaded(
     servers: Pair[Server], name: str, script: str, generate: Callable[[Path], None], asked: Sequence[queries.Query]
-) -> Iterator[tuple[Pair[Server], Mapping[str, float]]]:
+) -> Iterator[tuple[Pair[Server], Mapping[str, Series]]]:
     """The database on both servers, and DuckDB's seconds for each query. It has none if KEEP_DATA spares the load."""
-    limits: dict[str, float] = {}
+    limits: dict[str, Series] = {}
 
     def generate_and_time(directory: Path) -> None:
         generate(directory)
@@ -32,25 +34,24 @@ def loaded(
         yield both, limits
 
 
-def duckdb_seconds(script: str, directory: Path, asked: Sequence[queries.Query]) -> Mapping[str, float]:
+def duckdb_seconds(script: str, directory: Path, asked: Sequence[queries.Query]) -> Mapping[str, Series]:
     # Keys and indexes would only make DuckDB slower.
     load = re.sub(r",\s+PRIMARY KEY \(.*\)| PRIMARY KEY|CREATE INDEX.*", "", (HERE / script).read_text())
     job = {
         "load": re.sub(r"\\copy(.*)", r"COPY\1;", load),
         "queries": {query.name: query.sql for query in asked},
-        "rounds": settings.ROUNDS,
+        "rounds": settings.LONG_ROUNDS,
     }
     # It needs pytz to return a timestamptz.
     programs = tools.installed("duckdb", DUCKDB_VERSION, "pytz")
     command: list[str | Path] = [programs / "python", "-B", HERE.resolve() / "duckdb_times.py"]
-    seconds: dict[str, float] = json.loads(
+    seconds: dict[str, list[float]] = json.loads(
         subprocess.check_output(command, input=json.dumps(job), text=True, cwd=directory)
     )
-    return seconds
+    return {name: Series(rounds, first) for name, (first, *rounds) in seconds.items()}
 
 
-def against_duckdb(title: str, seconds: Mapping[str, Pair[float]], limits: Mapping[str, float]) -> None:
-    if not limits or seconds.keys() != limits.keys():
-        return
-    ratios = {name: seconds[name].shanghai / limit for name, limit in limits.items()}
-    report.time_ratios(f"{title}: against DuckDB", ratios, DUCKDB_RATIO_MAX)
+def against_duckdb(title: str, times: Mapping[str, Figure], limits: Mapping[str, Series], *, is_headline: bool = False) -> None:
+    if times.keys() == limits.keys():
+        compared = {name: replace(times[name], baseline=limit, against="DuckDB") for name, limit in limits.items()}
+        report.summary(title, compared, goals=(DUCKDB_RATIO_MAX, None), headlines=["all"] if is_headline else [])

@@ -1,22 +1,22 @@
-#!/usr/bin/python3 -B
 """Whether a schema change costs the same in a large catalog as in a small one.
 
 Each case creates TABLES tables or partitions in a new database, and compares the last twentieth with the first. A case
-with other changes times those at both sizes too. The CPU time is that of all nodes together.
+with other changes times those at both sizes too. Each round takes an equal part of such a window.
+The CPU time is that of all nodes together. QUERIES selects cases by their label, such as "three nodes, list, one transaction".
 """
 
-import argparse
-import os
 import re
-import sys
-import time
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
-from pathlib import Path
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
 
 import report
+import rounds
 import settings
-from servers import Server, Session, StatementError
+import usage
+from figures import Figure, Series
+from processes import Node, Programs, cluster
+from servers import Session
 
 RATIO_MAX = 2.0
 WINDOW = settings.TABLES // 20
@@ -85,33 +85,36 @@ CASES = [
 
 @dataclass(frozen=True)
 class Cost:
-    seconds: float
+    # For each table.
+    seconds: Series
+    # For the whole window.
     cpu_seconds: float
 
 
 class Nodes:
     """A session on each node, in one database."""
 
-    def __init__(self, servers: Sequence[Server], pids: Sequence[int]) -> None:
-        self.sessions = [Session(server) for server in servers]
-        self.pids = pids
+    def __init__(self, nodes: Sequence[Node], database: str) -> None:
+        self.sessions = [Session(node.server.with_database(database)) for node in nodes]
+        self.pids = [node.pid for node in nodes]
 
     def run(self, steps: Sequence[str], numbers: Iterable[int]) -> None:
         for number in numbers:
             for at, step in enumerate(steps):
                 self.sessions[at % len(self.sessions)].query(step.format(n=number))
 
-    def cost(self, steps: Sequence[str], numbers: Iterable[int]) -> Cost:
-        started, cpu = time.monotonic(), self.cpu_seconds()
-        self.run(steps, numbers)
-        return Cost(time.monotonic() - started, self.cpu_seconds() - cpu)
+    def cost(self, steps: Sequence[str], numbers: range) -> Cost:
+        size = max(1, len(numbers) // settings.ROUNDS)
+        batches, cpu = [numbers[at : at + size] for at in range(0, len(numbers), size)], self.cpu_seconds()
+        seconds = [rounds.seconds_of(partial(self.run, steps, batch)) / len(batch) for batch in batches]
+        return Cost(Series(seconds), self.cpu_seconds() - cpu)
 
     def cpu_seconds(self) -> float:
-        stats = (Path(f"/proc/{pid}/stat").read_text().rsplit(")")[-1].split() for pid in self.pids)
-        return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+        return sum(map(usage.cpu_seconds, self.pids))
 
 
-def measure(case: Case, nodes: Nodes, in_one_transaction: bool, show: Callable[[str, Cost, Cost], None]) -> None:
+def measure(case: Case, nodes: Nodes, in_one_transaction: bool) -> Iterator[tuple[str, Cost, Cost]]:
+    """Each kind of statement, with its cost in the first window and in the last."""
     changes = {} if in_one_transaction else case.changes
     last_window = range(settings.TABLES - WINDOW, settings.TABLES)
     session = nodes.sessions[0]
@@ -121,44 +124,33 @@ def measure(case: Case, nodes: Nodes, in_one_transaction: bool, show: Callable[[
     first = nodes.cost([case.create], range(WINDOW))
     early = [nodes.cost(steps, range(0, WINDOW, 5)) for steps in changes.values()]
     nodes.run([case.create], range(WINDOW, last_window.start))
-    show("CREATE", first, nodes.cost([case.create], last_window))
+    yield "CREATE", first, nodes.cost([case.create], last_window)
     for (name, steps), before in zip(changes.items(), early, strict=True):
-        show(name, before, nodes.cost(steps, last_window[::5]))
+        yield name, before, nodes.cost(steps, last_window[::5])
     if in_one_transaction:
         session.query("COMMIT")
 
 
-def printer(label: str) -> Callable[[str, Cost, Cost], None]:
-    def show(name: str, first: Cost, last: Cost) -> None:
-        ratio = last.seconds / first.seconds
-        times = f"first {first.seconds:6.2f} s   last {last.seconds:6.2f} s   ratio {ratio:.2f}"
-        cpu = f"CPU {first.cpu_seconds:.2f} s and {last.cpu_seconds:.2f} s"
-        report.line(f"{label}: {name}", f"{times}   {cpu}   {report.bar(f'at most {RATIO_MAX}', ratio <= RATIO_MAX)}")
-
-    return show
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--node", action="append", required=True, help="a connection string; once for each node")
-    parser.add_argument("--pid", action="append", required=True, type=int, help="once for each node")
-    parser.add_argument("--only", default="", help="a regular expression for the labels of the cases")
-    arguments = parser.parse_args()
-    servers = [Server("shanghai", text) for text in arguments.node]
-    runs = [(case, in_one) for case in CASES for in_one in (False, True)]
-    try:
-        for case, in_one in runs:
-            label = f"{len(servers)} node(s), {case.name}{', one transaction' if in_one else ''}"
-            if re.search(arguments.only, label):
-                servers[0].psql("-c", "CREATE DATABASE growing")
-                nodes = Nodes([server.with_database("growing") for server in servers], arguments.pid)
-                measure(case, nodes, in_one, printer(label))
-                servers[0].psql("-c", "DROP DATABASE growing WITH (FORCE)")
-    except StatementError as error:
-        print(f"schema FAILED: {error}")
-        return 1
-    return 0
+def compare(label: str, case: Case, nodes: Sequence[Node], in_one_transaction: bool) -> list[Figure]:
+    figures = []
+    nodes[0].server.psql("-c", "CREATE DATABASE growing")
+    for name, first, last in measure(case, Nodes(nodes, "growing"), in_one_transaction):
+        columns = "Last twentieth", "First twentieth"
+        figures.append(Figure(f"{label}: {name}", "s", last.seconds, first.seconds, *columns, is_detail=True))
+        report.record(figures[-1], at_most=RATIO_MAX)
+        report.line("  CPU seconds", f"first {first.cpu_seconds:.2f}   last {last.cpu_seconds:.2f}")
+    nodes[0].server.psql("-c", "DROP DATABASE growing WITH (FORCE)")
+    return figures
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def run(programs: Programs) -> None:
+    for name, count in (("One node", 1), ("Three nodes", 3)):
+        with cluster(programs.binary, count) as nodes:
+            for case in CASES:
+                figures = []
+                for in_one, suffix in ((False, ""), (True, ", one transaction")):
+                    label = f"{name}, {case.name}{suffix}"
+                    if re.search(settings.QUERIES, label, re.IGNORECASE):
+                        figures += compare(label, case, nodes, in_one)
+                if figures:
+                    report.record(replace(max(figures, key=lambda figure: figure.result.median), is_detail=False))

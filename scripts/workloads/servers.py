@@ -48,7 +48,10 @@ class Server:
     connection_string: str
 
     def with_database(self, database: str) -> "Server":
-        return Server(self.name, conninfo.make_conninfo(self.connection_string, dbname=database))
+        return self.with_parameters(dbname=database)
+
+    def with_parameters(self, **parameters: str) -> "Server":
+        return Server(self.name, conninfo.make_conninfo(self.connection_string, **parameters))
 
     def psql(self, *arguments: str, directory: Path | None = None) -> None:
         command = ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", self.connection_string, *arguments]

@@ -2,26 +2,46 @@
 
 import os
 
-SECONDS_EACH = int(os.environ.get("SECONDS_EACH", "8"))
-ROUNDS = int(os.environ.get("ROUNDS", "3"))
-SYSBENCH_ROWS = int(os.environ.get("SYSBENCH_ROWS", "100000"))
-WAREHOUSES = int(os.environ.get("WAREHOUSES", "4"))
-TPCH_SCALE = float(os.environ.get("TPCH_SCALE", "1"))
-TPCH_LARGE_SCALE = float(os.environ.get("TPCH_LARGE_SCALE", "10"))
-TRAFFIC_ROWS = int(os.environ.get("TRAFFIC_ROWS", "400000"))
-EVENT_ROWS = int(os.environ.get("EVENT_ROWS", "5000000"))
-CHANGE_SECONDS = int(os.environ.get("CHANGE_SECONDS", "60"))
-SHOP_ROWS = int(os.environ.get("SHOP_ROWS", "500000"))
-SEARCH_ROWS = int(os.environ.get("SEARCH_ROWS", "500000"))
-VECTOR_ROWS = int(os.environ.get("VECTOR_ROWS", "100000"))
-VECTOR_FILE = os.environ.get("VECTOR_FILE", "")
-TABLES = int(os.environ.get("TABLES", "10000"))
-OVERLOAD_SCALE = int(os.environ.get("OVERLOAD_SCALE", "5"))
-MIXED_SCALE = int(os.environ.get("MIXED_SCALE", "10"))
-SIZE_SCALE = int(os.environ.get("SIZE_SCALE", "100"))
-COLD_SECONDS = int(os.environ.get("COLD_SECONDS", "30"))
-STEADY_SECONDS = int(os.environ.get("STEADY_SECONDS", "300"))
-QUERIES = os.environ.get("QUERIES", "")
-QUERY_SECONDS = float(os.environ.get("QUERY_SECONDS", "0.1"))
-QUERY_TIMEOUT = float(os.environ.get("QUERY_TIMEOUT", "60"))
-KEEP_DATA = os.environ.get("KEEP_DATA") == "1"
+# A run saves both.
+values: dict[str, str] = {}
+changed: list[str] = []
+
+
+def read(name: str, default: str) -> str:
+    values[name] = os.environ.get(name) or default
+    if values[name] != default:
+        changed.append(name)
+    return values[name]
+
+
+SECONDS_EACH = int(read("SECONDS_EACH", "4"))
+ROUNDS = int(read("ROUNDS", "5"))
+# For work of which one round takes far longer than SECONDS_EACH.
+LONG_ROUNDS = int(read("LONG_ROUNDS", str(min(ROUNDS, 3))))
+SCALE = int(read("SCALE", "10"))
+CLIENTS = int(read("CLIENTS", "16"))
+ROWS = int(read("ROWS", "1000000"))
+YCSB_ROWS = int(read("YCSB_ROWS", "100000"))
+BACKUP_SCALE = int(read("BACKUP_SCALE", "20"))
+SYSBENCH_ROWS = int(read("SYSBENCH_ROWS", "100000"))
+WAREHOUSES = int(read("WAREHOUSES", "4"))
+TPCH_SCALE = float(read("TPCH_SCALE", "1"))
+TPCH_LARGE_SCALE = float(read("TPCH_LARGE_SCALE", "10"))
+TRAFFIC_ROWS = int(read("TRAFFIC_ROWS", "400000"))
+EVENT_ROWS = int(read("EVENT_ROWS", "5000000"))
+CHANGE_SECONDS = int(read("CHANGE_SECONDS", "60"))
+SHOP_ROWS = int(read("SHOP_ROWS", "500000"))
+SEARCH_ROWS = int(read("SEARCH_ROWS", "500000"))
+VECTOR_ROWS = int(read("VECTOR_ROWS", "100000"))
+VECTOR_FILE = read("VECTOR_FILE", "")
+TABLES = int(read("TABLES", "10000"))
+OVERLOAD_SCALE = int(read("OVERLOAD_SCALE", "5"))
+MIXED_SCALE = int(read("MIXED_SCALE", "10"))
+SIZE_SCALE = int(read("SIZE_SCALE", "100"))
+COLD_SECONDS = int(read("COLD_SECONDS", "30"))
+STEADY_SECONDS = int(read("STEADY_SECONDS", "300"))
+FEED_PARTS = read("FEED_PARTS", "slot large move").split()
+QUERIES = read("QUERIES", "")
+QUERY_SECONDS = float(read("QUERY_SECONDS", "0.1"))
+QUERY_TIMEOUT = float(read("QUERY_TIMEOUT", "60"))
+KEEP_DATA = read("KEEP_DATA", "0") == "1"

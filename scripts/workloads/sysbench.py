@@ -8,6 +8,7 @@ from tempfile import TemporaryDirectory
 import queries
 import report
 import settings
+from figures import Series
 from psycopg import conninfo  # type: ignore[import-not-found, unused-ignore]
 from servers import Pair, Server, StatementError, database
 
@@ -25,7 +26,7 @@ ANSWER_CHECKS = (
 )
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     rows = settings.SYSBENCH_ROWS
     size = f"--table-size={rows}"
 
@@ -43,7 +44,7 @@ def run(servers: Pair[Server]) -> bool:
             # sysbench draws most values of k from the middle of the range.
             "middle": lambda random: round(random.gauss(rows / 2, rows / 100)),
         }
-        right = queries.measure("sysbench", loaded, ANSWER_CHECKS, parameters, prepared=True)
+        queries.measure("sysbench", loaded, ANSWER_CHECKS, parameters, prepared=True)
         for test in TESTS:
             if test == "oltp_read_write":
                 # After the writes the servers hold different rows, which KEEP_DATA must not reuse.
@@ -51,8 +52,7 @@ def run(servers: Pair[Server]) -> bool:
             if test == "oltp_insert":
                 # The copied rows have not advanced the sequence.
                 loaded.shanghai.psql("-c", "SELECT setval('sbtest1_id_seq', max(id)) FROM sbtest1")
-            report_best(f"sysbench {test}, {THREADS} threads", rounds(loaded, test, size))
-    return len(right) == len(ANSWER_CHECKS)
+            report_rates(f"sysbench `{test}`", rounds(loaded, test, size), is_headline=test == "oltp_read_write")
 
 
 def rounds(servers: Pair[Server], test: str, *options: str) -> Pair[list[str]]:
@@ -67,15 +67,13 @@ def rounds(servers: Pair[Server], test: str, *options: str) -> Pair[list[str]]:
     return outputs
 
 
-def report_best(name: str, outputs: Pair[list[str]]) -> Pair[str]:
-    """Prints the rates of each server's best round, and returns the output of those rounds."""
-    best = Pair(*(max(each, key=rate) for each in outputs))
-    report.rate(name, Pair(*map(rate, best)), at_least=1.0)
+def report_rates(name: str, outputs: Pair[list[str]], *, is_headline: bool) -> None:
+    rates = Pair(*(Series(list(map(rate, each))) for each in outputs))
+    report.rate(f"{name}, {THREADS} clients", rates, at_least=1, is_headline=is_headline)
     # A deadlock stalls PostgreSQL's clients for a second, which a reader of the ratio should know.
-    conflicts = Pair(*(float(re.findall(r"ignored errors: +(\d+)", output)[0]) for output in best))
+    conflicts = Pair(*(sum(map(int, re.findall(r"ignored errors: +(\d+)", "".join(each)))) for each in outputs))
     if any(conflicts):
-        report.line("  transactions repeated after a conflict", report.figures(conflicts, 0))
-    return best
+        report.line("  transactions repeated after a conflict", f"Shanghai {conflicts.shanghai}   PostgreSQL {conflicts.postgresql}")
 
 
 def rate(output: str) -> float:

@@ -12,6 +12,7 @@ import report
 import settings
 import sysbench
 import tpcc_data
+from figures import Figure, Series
 from servers import HERE, Pair, Server, Session, database, load_files
 
 TRANSACTIONS = ("new_order", "payment", "order_status", "delivery", "stock_level")
@@ -19,7 +20,7 @@ TRANSACTIONS = ("new_order", "payment", "order_status", "delivery", "stock_level
 EFFECTS = {"new_order": "SELECT count(*) FROM orders", "payment": "SELECT count(*) FROM history"}
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     warehouses = settings.WAREHOUSES
 
     def generate(directory: Path) -> None:
@@ -28,21 +29,18 @@ def run(servers: Pair[Server]) -> bool:
     with database(servers, f"tpcc_{warehouses}", lambda empty: load_files(empty, "tpcc_load.sql", generate)) as loaded:
         before = [effects(server) for server in loaded]
         outputs = sysbench.rounds(loaded, str(HERE / "tpcc.lua"), f"--warehouses={warehouses}")
-        best = sysbench.report_best(f"TPC-C, {sysbench.THREADS} clients", outputs)
+        sysbench.report_rates("TPC-C", outputs, is_headline=True)
         for name in TRANSACTIONS:
-            if all(totals(output, "commits")[name] for output in best):
-                latency = Pair(
-                    *(totals(output, "microseconds")[name] / totals(output, "commits")[name] / 1e6 for output in best)
-                )
-                report.duration(f"TPC-C: {name}", latency)
-        consistent = True
+            if all(totals(output, "commits")[name] for each in outputs for output in each):
+                seconds = Pair(*(Series([latency(output, name) for output in each]) for each in outputs))
+                report.record(Figure(f"TPC-C: {name}", "s", seconds.shanghai, seconds.postgresql, is_detail=True))
         for server, initial, rounds in zip(loaded, before, outputs, strict=True):
-            problems = violated_conditions(server) + lost_commits(server, initial, "".join(rounds))
-            report.line(
-                f"TPC-C: consistency on {server.name}", f"VIOLATED: {'; '.join(problems)}" if problems else "holds"
-            )
-            consistent &= not problems
-    return consistent
+            if problems := violated_conditions(server) + lost_commits(server, initial, "".join(rounds)):
+                report.problem(f"TPC-C: consistency on {server.name}", f"VIOLATED: {'; '.join(problems)}")
+
+
+def latency(output: str, transaction: str) -> float:
+    return totals(output, "microseconds")[transaction] / totals(output, "commits")[transaction] / 1e6
 
 
 def totals(output: str, figure: str) -> Counter[str]:

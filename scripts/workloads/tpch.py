@@ -12,24 +12,21 @@ import tools
 from servers import Pair, Server
 
 TPCHGEN_VERSION = "4.0.0"
+FIRST_RUN_RATIO_MAX = 1.5
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     scale = settings.TPCH_SCALE
 
     def generate(directory: Path) -> None:
         subprocess.run([*generator(scale), f"--output-dir={directory}"], check=True)
 
     asked = read_queries(scale)
-    title = f"TPC-H {scale:g}"
+    title = f"TPC-H at scale {scale:g}"
     with reports.loaded(servers, f"tpch_{scale:g}", "tpch_load.sql", generate, asked) as (both, limits):
-        first = queries.first_run(both, asked)
-        seconds = queries.measure(title, both, asked, {}, prepared=False)
-    if first:
-        report.duration(f"{title}: total of the first run", first, 1.5)
-    queries.summarize(title, seconds, len(asked), total=True, bars=(0.5, 1.5))
-    reports.against_duckdb(title, seconds, limits)
-    return first is not None and len(seconds) == len(asked)
+        times = queries.measure(title, both, asked, {}, prepared=False, rounds=settings.LONG_ROUNDS)
+    report.summary(title, times, total=True, goals=(0.5, 1.5), first_goal=FIRST_RUN_RATIO_MAX, headlines=["all"])
+    reports.against_duckdb(title, times, limits, is_headline=True)
 
 
 def read_queries(scale: float) -> list[queries.Query]:

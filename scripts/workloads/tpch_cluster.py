@@ -1,23 +1,21 @@
-#!/usr/bin/python3 -B
 """How three nodes share the CPU time of TPC-H's queries, and how much more they need than one node.
 
 One client asks the first node. The single node and the cluster take turns, because the machine's speed drifts, and their
-answers are compared. Of the warm rounds, the one with the least CPU time counts.
+answers are compared.
 """
 
-import argparse
-import os
-import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
+from functools import partial
 
 import report
 import settings
 import tpch
 import tpch_nodes
-from processes import SETTLE_SECONDS, Node
+import usage
+from figures import Figure, Series
+from processes import SETTLE_SECONDS, Node, Programs
 from queries import Query
 from servers import Rows, Session, StatementError
 
@@ -36,33 +34,27 @@ class Round:
     cpu_seconds: dict[str, list[float]]
     seconds: float
 
+    def total(self, query: str) -> float:
+        return sum(self.cpu_seconds[query])
+
     def by_node(self) -> list[float]:
         return [sum(each) for each in zip(*self.cpu_seconds.values(), strict=True)]
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    binary = parser.parse_args().binary
-    asked = tpch.read_queries(settings.TPCH_SCALE)
-    try:
-        alone, together = rounds(binary, asked)
-    except StatementError as error:
-        print(f"tpch_cluster FAILED: {error}")
-        return 1
-    title = f"TPC-H {settings.TPCH_SCALE:g}, three nodes"
-    compare(title, *(min(each[WARM_UP_ROUNDS:], key=lambda one: sum(one.by_node())) for each in (alone, together)))
+def run(programs: Programs) -> None:
+    alone, together = rounds(programs.binary, tpch.read_queries(settings.TPCH_SCALE))
+    title = f"TPC-H at scale {settings.TPCH_SCALE:g}"
     expected = alone[0].answers
-    differing = [name for name in expected if any(each.answers[name] != expected[name] for each in alone + together)]
-    report.line(f"{title}: different answers", f"{differing}   {report.bar('none', not differing)}")
-    return 1 if differing else 0
+    if differing := [name for name in expected if any(each.answers[name] != expected[name] for each in alone + together)]:
+        report.problem(title, f"DIFFERENT ANSWERS: {differing}")
+    compare(title, alone, together)
 
 
 def rounds(binary: str, asked: Sequence[Query]) -> tuple[list[Round], list[Round]]:
     scale = settings.TPCH_SCALE
     with tpch_nodes.loaded(binary, 1, scale) as one, tpch_nodes.loaded(binary, NODES, scale) as three:
         wait_until_idle(one + three)
-        pairs = [(run_round(one, asked), run_round(three, asked)) for _ in range(WARM_UP_ROUNDS + settings.ROUNDS)]
+        pairs = [(run_round(one, asked), run_round(three, asked)) for _ in range(WARM_UP_ROUNDS + settings.LONG_ROUNDS)]
     return [alone for alone, _ in pairs], [together for _, together in pairs]
 
 
@@ -89,32 +81,21 @@ def run_round(nodes: Sequence[Node], asked: Sequence[Query]) -> Round:
 
 
 def cpu_seconds(nodes: Sequence[Node]) -> list[float]:
-    # After the program's name, utime and stime are the twelfth and thirteenth fields: proc_pid_stat(5).
-    fields = (Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split() for node in nodes)
-    return [(int(each[11]) + int(each[12])) / os.sysconf("SC_CLK_TCK") for each in fields]
+    return [usage.cpu_seconds(node.pid) for node in nodes]
 
 
 def cpu_seconds_since(before: Sequence[float], nodes: Sequence[Node]) -> list[float]:
     return [now - then for now, then in zip(cpu_seconds(nodes), before, strict=True)]
 
 
-def compare(title: str, alone: Round, together: Round) -> None:
-    def figures(one: Sequence[float], three: Sequence[float]) -> str:
-        return f"one node {one[0]:6.2f}   three " + " ".join(f"{each:6.2f}" for each in three)
+def compare(title: str, alone: Sequence[Round], together: Sequence[Round]) -> None:
+    def figure(name: str, measure: Callable[[Round], float]) -> Figure:
+        three, one = (Series([measure(each) for each in own[WARM_UP_ROUNDS:]], measure(own[0])) for own in (together, alone))
+        return Figure(name, "s", three, one, "Three nodes", "One node", is_detail=True)
 
-    for name, used in alone.cpu_seconds.items():
-        report.line(f"{title}: {name}, CPU s", figures(used, together.cpu_seconds[name]))
-    one, three = alone.by_node(), together.by_node()
-    report.line(f"{title}: all, CPU s", figures(one, three))
-    report.line(f"{title}: all, elapsed s", figures([alone.seconds], [together.seconds]))
-    if not (sum(one) and sum(three)):
-        return
-    share, ratio = max(three) / sum(three), sum(three) / sum(one)
-    verdict = report.bar(f"at most {SHARE_MAX}", share <= SHARE_MAX)
-    report.line(f"{title}: largest share of CPU", f"{share:.2f}   {verdict}")
-    verdict = report.bar(f"at most {TOTAL_RATIO_MAX}", ratio <= TOTAL_RATIO_MAX)
-    report.line(f"{title}: CPU against one node", f"{ratio:.2f}   {verdict}")
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    times = {query: figure(f"{title}, CPU time: {query}", partial(Round.total, query=query)) for query in alone[0].answers}
+    for detail in (*times.values(), figure(f"{title}, elapsed time", lambda each: each.seconds)):
+        report.record(detail)
+    report.summary(f"{title}, CPU time", times, total=True, goals=(TOTAL_RATIO_MAX, None))
+    shares = (max(each.by_node()) / sum(each.by_node()) for each in together[WARM_UP_ROUNDS:])
+    report.value("The busiest node's CPU time", "share of all three", shares, at_most=SHARE_MAX)

@@ -1,20 +1,17 @@
-#!/usr/bin/python3 -B
 """Whether one node with its default memory ends each query of TPC-H at a large scale.
 
 Each query runs once. No other server has the data, so the answers are not compared.
 """
 
-import argparse
-import re
-import sys
 import time
-from pathlib import Path
 
 import report
 import settings
 import tpch
 import tpch_nodes
-from processes import Node
+import usage
+from figures import Figure, Series
+from processes import Node, Programs
 from queries import Query
 from servers import Session, StatementError
 
@@ -22,38 +19,29 @@ from servers import Session, StatementError
 TIMEOUT_SECONDS = settings.QUERY_TIMEOUT * max(settings.TPCH_LARGE_SCALE, 1)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
+def run(programs: Programs) -> None:
     scale, started = settings.TPCH_LARGE_SCALE, time.perf_counter()
-    title, asked = f"TPC-H {scale:g}", tpch.read_queries(scale)
-    try:
-        with tpch_nodes.loaded(parser.parse_args().binary, 1, scale) as (node,):
-            report.line(f"{title}: start and load", f"{time.perf_counter() - started:8.1f} s")
-            ended = sum(ends(f"{title}: {query.name}", node, query) for query in asked)
-    except StatementError as error:
-        print(f"tpch_large FAILED: {error}")
-        return 1
-    report.line(f"{title}: ended", f"{ended} of {len(asked)}   {report.bar('all', ended == len(asked))}")
-    return 0 if ended == len(asked) else 1
+    title, asked = f"TPC-H at scale {scale:g}", tpch.read_queries(scale)
+    with tpch_nodes.loaded(programs.binary, 1, scale) as (node,):
+        report.value(f"{title}: start and load", "s", [time.perf_counter() - started])
+        costs = [cost for query in asked if (cost := measure(f"{title}: {query.name}", node, query))]
+    if costs:
+        report.value(f"{title}: total of {len(costs)} queries", "s", [sum(seconds for seconds, _ in costs)])
+        report.value("The node's peak memory", "MB", [max(megabytes for _, megabytes in costs)])
 
 
-def ends(name: str, node: Node, query: Query) -> bool:
-    session, process = Session(node.server), Path(f"/proc/{node.process.pid}")
+def measure(name: str, node: Node, query: Query) -> tuple[float, float] | None:
+    """Its seconds and the node's peak in megabytes. None if it fails."""
+    session = Session(node.server)
     session.query(f"SET statement_timeout = {round(TIMEOUT_SECONDS * 1000)}")
-    # Resets the peak of resident memory.
-    (process / "clear_refs").write_text("5")
+    usage.reset_peak(node.pid)
     started = time.perf_counter()
     try:
-        rows = session.execute(query.sql.encode()).ntuples
+        session.execute(query.sql.encode())
     except StatementError as error:
-        report.line(name, f"FAILED after {time.perf_counter() - started:.1f} s: {error}")
-        return False
-    seconds = time.perf_counter() - started
-    megabytes = int(re.findall(r"VmHWM:\s+(\d+)", (process / "status").read_text())[0]) >> 10
-    report.line(name, f"{seconds:8.1f} s   {rows:6} rows   the node's peak {megabytes:6} MB")
-    return True
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        report.problem(name, f"FAILED after {time.perf_counter() - started:.1f} s: {error}")
+        return None
+    seconds, megabytes = time.perf_counter() - started, usage.megabytes(node.pid, "VmHWM")
+    report.record(Figure(name, "s", Series([seconds]), is_detail=True))
+    report.record(Figure(f"{name}, the node's peak", "MB", Series([megabytes]), is_detail=True))
+    return seconds, megabytes

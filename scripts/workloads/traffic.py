@@ -1,15 +1,12 @@
-#!/usr/bin/python3 -B
 """The bytes between nodes for five reports on a table of which the asking node has no replica.
 
 The client and the oracle are in region a, and the table's only replica is in region b. The bytes are all that any two
-nodes exchange while a query runs, so they include the traffic of an idle cluster, which is printed too. The bar is for
+nodes exchange while a query runs, so they include the traffic of an idle cluster, which is printed too. The goal is for
 the execution with the most bytes. The expected answers are computed here.
 """
 
-import argparse
 import hashlib
 import re
-import sys
 import time
 from collections.abc import Iterable
 from decimal import Decimal
@@ -17,10 +14,11 @@ from decimal import Decimal
 import regions
 import report
 import settings
-from processes import wait_until
-from servers import Rows, Session, StatementError
+from figures import Figure, Series
+from processes import Programs, wait_until
+from servers import Rows, Session
 
-BYTES_MAX = 200_000
+KILOBYTES_MAX = 200
 GROUPS = 20
 IDLE_SECONDS = 2
 PRIME = 1_000_003
@@ -44,18 +42,12 @@ QUERIES = {
 }
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary")
-    try:
-        with regions.cluster(parser.parse_args().binary) as cluster:
-            return 0 if run(cluster) else 1
-    except StatementError as error:
-        print(f"traffic FAILED: {error}")
-        return 1
+def run(programs: Programs) -> None:
+    with regions.cluster(programs.binary) as cluster:
+        run_all(cluster)
 
 
-def run(cluster: regions.Regions) -> bool:
+def run_all(cluster: regions.Regions) -> None:
     expected = expected_answers()
     cluster.servers["a"].psql("-c", SCHEMA)
     wait_for_placement(cluster)
@@ -66,8 +58,9 @@ def run(cluster: regions.Regions) -> bool:
     before = cluster.bytes_between_nodes()
     time.sleep(IDLE_SECONDS)
     report.line("traffic: idle, kB a second", f"{(cluster.bytes_between_nodes() - before) / IDLE_SECONDS / 1000:.1f}")
-    right = [measure(cluster, name, expected[name]) for name in QUERIES if re.search(settings.QUERIES, name)]
-    return all(right)
+    for name in QUERIES:
+        if re.search(settings.QUERIES, name):
+            measure(cluster, name, expected[name])
 
 
 def wait_for_placement(cluster: regions.Regions) -> None:
@@ -77,23 +70,20 @@ def wait_for_placement(cluster: regions.Regions) -> None:
     wait_until(cluster.servers["a"], f"({oracle}) = 'region=a'")
 
 
-def measure(cluster: regions.Regions, name: str, expected: Rows) -> bool:
-    """Returns whether every answer was right."""
+def measure(cluster: regions.Regions, name: str, expected: Rows) -> None:
     session = Session(cluster.servers["a"])
     sizes, seconds = [], []
     for _ in range(1 + settings.ROUNDS):
         before, started = cluster.bytes_between_nodes(), time.perf_counter()
         answer = session.query(QUERIES[name])
         seconds.append(time.perf_counter() - started)
-        sizes.append(cluster.bytes_between_nodes() - before)
+        sizes.append((cluster.bytes_between_nodes() - before) / 1000)
         if answer != expected:
-            report.line(f"traffic: {name}", f"WRONG ANSWER: {answer}, expected {expected}")
-            return False
-    first = f"first {sizes[0] / 1000:8.1f} kB {seconds[0] * 1000:6.0f} ms"
-    later = f"later at most {max(sizes[1:]) / 1000:8.1f} kB, at best {min(seconds[1:]) * 1000:6.0f} ms"
-    verdict = report.bar(f"under {BYTES_MAX // 1000} kB", max(sizes) < BYTES_MAX)
-    report.line(f"traffic: {name}", f"{first}   {later}   {verdict}")
-    return True
+            report.problem(name, f"WRONG ANSWER: {answer}, expected {expected}")
+            return
+    report.record(Figure(f"Traffic between nodes: {name}", "kB", Series(sizes[1:], sizes[0])))
+    verdict = report.goal(f"under {KILOBYTES_MAX} kB each time", max(sizes) < KILOBYTES_MAX)
+    report.line("  its time [ms]", f"{Series(seconds[1:], seconds[0]).times(1000)}   {verdict}")
 
 
 def expected_answers() -> dict[str, Rows]:
@@ -114,7 +104,3 @@ def expected_answers() -> dict[str, Rows]:
 
 def as_text(rows: Iterable[tuple[object, ...]]) -> Rows:
     return [tuple(map(str, row)) for row in rows]
-
-
-if __name__ == "__main__":
-    sys.exit(main())

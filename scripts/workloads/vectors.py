@@ -6,7 +6,6 @@ Shanghai's inserts count as finished only when the index's queue is empty.
 import statistics
 import struct
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
@@ -14,7 +13,9 @@ from typing import Any
 import numpy as np  # type: ignore[import-not-found, unused-ignore]
 import psycopg  # type: ignore[import-not-found, unused-ignore]
 import report
+import rounds
 import settings
+from figures import Figure, Series
 from servers import Pair, Server, Session, database, rows_of
 
 DIMENSIONS = 384
@@ -63,12 +64,6 @@ def create(server: Server, rows: Matrix) -> None:
     server.psql("-c", "VACUUM ANALYZE items", "-c", "CHECKPOINT")
 
 
-def seconds(work: Callable[[], object]) -> float:
-    began = time.monotonic()
-    work()
-    return time.monotonic() - began
-
-
 def search(server: Server, queries: Matrix, condition: str = "true") -> tuple[list[set[int]], float]:
     """The ids for each query, and the queries a second."""
     session, values = Session(server), [binary(query) for query in queries]
@@ -79,14 +74,15 @@ def search(server: Server, queries: Matrix, condition: str = "true") -> tuple[li
     return [{int(row[0] or "") for row in rows_of(result)} for result in results], rate
 
 
-def best_rate(server: Server, queries: Matrix) -> float:
-    return max(search(server, queries)[1] for _ in range(1 + settings.ROUNDS))
+def rates(server: Server, queries: Matrix) -> Series:
+    return rounds.in_turns([server], lambda own: search(own, queries)[1], is_cached=True)[0]
 
 
 def recall(found: list[set[int]], queries: Matrix, rows: Matrix, tags: int = 1000) -> float:
+    """In percent."""
     ids = np.flatnonzero(np.arange(len(rows)) % 1000 < tags)
     exact = (set(ids[np.argpartition(own, -10)[-10:]]) for own in queries @ rows[ids].T)
-    return statistics.mean(len(a & b) / 10 for a, b in zip(found, exact, strict=True))
+    return 100 * statistics.mean(len(a & b) / 10 for a, b in zip(found, exact, strict=True))
 
 
 def await_empty_queue(server: Server) -> None:
@@ -110,26 +106,31 @@ def insert(server: Server, first: int, vectors: Matrix) -> None:
     await_empty_queue(server)
 
 
+def beside_pgvector(name: str, unit: str, values: Pair[Series]) -> Figure:
+    return Figure(name, unit, values.shanghai, values.postgresql, against="pgvector")
+
+
 def compare(servers: Pair[Server], vectors: Matrix) -> Matrix:
     """Returns the rows that the table then has."""
     queries, rows, later = vectors[:QUERIES], vectors[QUERIES:-INSERTS], vectors[-INSERTS:]
     for server in servers:
         create(server, rows)
-    report.duration("vectors: build", Pair(*(seconds(partial(own.psql, "-c", INDEX)) for own in servers)), 1)
-    recalls = Pair(*(100 * recall(search(own, queries)[0], queries, rows) for own in servers))
-    report.rate("vectors: recall of the ten nearest, %", recalls, 0.97)
-    rates = Pair(*(best_rate(own, queries) for own in servers))
-    report.rate("vectors: queries a second", rates, 0.7)
+    builds = rounds.on_both(servers, lambda own: rounds.seconds_of(partial(own.psql, "-c", INDEX)), 1)
+    report.record(beside_pgvector(f"Build on {len(rows):,} vectors", "s", builds), at_most=1)
+    speeds = rounds.on_both(servers, lambda own: search(own, queries)[1], is_cached=True)
+    report.record(beside_pgvector("Queries from one client", "queries/s", speeds), at_least=0.7)
+    recalls = rounds.on_both(servers, lambda own: recall(search(own, queries)[0], queries, rows), 1)
+    report.record(beside_pgvector("Recall of the ten nearest", "%", recalls), at_least=0.97)
     for tags in (100, 10, 1):
-        for server in servers:
+        name = f"Recall with a filter that keeps {tags / 10:g} %"
+        for server, column, goal in ((servers.shanghai, "Shanghai", 85), (servers.postgresql, "pgvector", None)):
             found, rate = search(server, queries[:40], f"tag < {tags}")
-            share, fewest = recall(found, queries[:40], rows, tags), min(map(len, found))
-            text = f"recall {share:.2f}, at least {fewest} rows, {1000 / rate:.1f} ms"
-            if server is servers.shanghai:
-                text += "   " + report.bar("ten rows and 0.85", fewest == 10 and share >= 0.85)
-            report.line(f"vectors: filter of {tags / 10} %, {server.name}", text)
-    inserts = Pair(*(INSERTS / seconds(partial(insert, own, len(rows), later)) for own in servers))
-    report.rate("vectors: inserts a second", inserts, 1)
+            report.value(name, "%", [recall(found, queries[:40], rows, tags)], column, at_least=goal)
+            fewest = min(map(len, found))
+            verdict = report.goal("ten rows", fewest == 10) if goal else ""
+            report.line("  its answers", f"at least {fewest} rows, {1000 / rate:.1f} ms   {verdict}")
+    inserts = rounds.on_both(servers, lambda own: INSERTS / rounds.seconds_of(partial(insert, own, len(rows), later)), 1)
+    report.record(beside_pgvector(f"Inserts from {WRITERS} clients", "rows/s", inserts), at_least=1)
     return vectors[QUERIES:]
 
 
@@ -143,34 +144,30 @@ def replace_half(server: Server, rows: Matrix) -> None:
         Session(server).query(f"DELETE FROM items WHERE id BETWEEN {part[0]} AND {part[-1]} AND id % 2 = 0")
         load(server, part, rows[part])
     await_empty_queue(server)
-    aged, rate = recall(search(server, queries)[0], queries, rows), best_rate(server, queries)
+    aged_rates, aged_recall = rates(server, queries), recall(search(server, queries)[0], queries, rows)
     server.psql("-c", "DROP INDEX nearest", "-c", INDEX)
-    fresh = recall(search(server, queries)[0], queries, rows)
-    text = f"recall {aged:.3f}, fresh {fresh:.3f}, speed ratio {rate / best_rate(server, queries):.2f}"
-    report.line("vectors: half replaced", f"{text}   {report.bar('0.9 of fresh', aged >= 0.9 * fresh)}")
-
-
-def build(server: Server, count: int) -> tuple[Matrix, float]:
-    """Returns queries for the new index, and their rate at the first time."""
-    queries, rows = np.split(clustered(count + QUERIES, seed=1), [QUERIES])
-    create(server, rows)
-    duration = seconds(partial(server.psql, "-c", INDEX))
-    found, rate = search(server, queries)
-    report.line(f"vectors: {count} rows", f"build {duration:.0f} s, recall {recall(found, queries, rows):.3f}")
-    return queries, rate
+    new_rates, new_recall = rates(server, queries), recall(search(server, queries)[0], queries, rows)
+    columns = "After half of the rows are replaced", "A new index"
+    report.record(Figure("Recall of the ten nearest", "%", Series([aged_recall]), Series([new_recall]), *columns), at_least=0.9)
+    report.record(Figure("Queries from one client", "queries/s", aged_rates, new_rates, *columns))
 
 
 def grow(small: Server, large: Server) -> None:
-    small_queries, small_rate = build(small, settings.VECTOR_ROWS)
-    large_queries, large_rate = build(large, 10 * settings.VECTOR_ROWS)
-    # In turns, because the machine's speed drifts.
-    ratios = [best_rate(small, small_queries) / best_rate(large, large_queries) for _ in range(3 * settings.ROUNDS)]
-    ratio = statistics.median(ratios)
-    text = f"time ratio {ratio:.2f}, at worst {max(ratios):.2f}, at the first time {small_rate / large_rate:.2f}"
-    report.line("vectors: ten times the rows", f"{text}   {report.bar('at most 3', ratio <= 3)}")
+    sizes = {large: 10 * settings.VECTOR_ROWS, small: settings.VECTOR_ROWS}
+    queries, rows, builds = {}, {}, []
+    for server, count in sizes.items():
+        queries[server], rows[server] = np.split(clustered(count + QUERIES, seed=1), [QUERIES])
+        create(server, rows[server])
+        builds.append(Series([rounds.seconds_of(partial(server.psql, "-c", INDEX))]))
+    times = rounds.in_turns(sizes, lambda own: 1 / search(own, queries[own])[1], 2 * settings.ROUNDS, is_cached=True)
+    recalls = [Series([recall(search(own, queries[own])[0], queries[own], rows[own])]) for own in sizes]
+    column, against = (f"{count:,} vectors" for count in sizes.values())
+    report.record(Figure("Build", "s", builds[0], builds[1], column, against))
+    report.record(Figure("A query", "s", times[0], times[1], column, against), at_most=3)
+    report.record(Figure("Recall of the ten nearest", "%", recalls[0], recalls[1], column, against))
 
 
-def run(servers: Pair[Server]) -> bool:
+def run(servers: Pair[Server]) -> None:
     with database(servers, "vectors", lambda _: None) as inside:
         if settings.VECTOR_FILE:
             compare(inside, np.load(settings.VECTOR_FILE))
@@ -179,4 +176,3 @@ def run(servers: Pair[Server]) -> bool:
             replace_half(inside.shanghai, rows)
             with database(servers, "vectors_large", lambda _: None) as large:
                 grow(inside.shanghai, large.shanghai)
-    return True
