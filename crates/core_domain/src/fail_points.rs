@@ -21,6 +21,8 @@ listed_enum! {
         AnswerDelayed,
         /// The leader's answer is lost.
         AnswerLost,
+        /// After an attempt without an answer, the sender gives up as if `unavailable_timeout` had passed.
+        SenderGivesUp,
         /// An evaluated entry waits before it is proposed.
         ProposalDelayed,
         /// A leader frees the locks that others wait for, as if their holders were dead.

@@ -331,7 +331,9 @@ impl RangeSender {
                 started = Instant::now();
             }
             let (Miss::Not(reason) | Miss::Maybe(reason) | Miss::Moved(reason)) = miss;
-            let given_up = if self.is_unavailable(descriptor, started) {
+            let given_up = if self.is_unavailable(descriptor, started)
+                || may_be_done && FailPoint::SenderGivesUp.is_hit()
+            {
                 // Where it is now is asked next time, if there is anybody to ask.
                 if !self.liveness.reachable().is_empty() {
                     self.cache.forget(range);

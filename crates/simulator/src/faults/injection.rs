@@ -66,6 +66,7 @@ impl Injection {
             FailPoint::HoldersPresumedDead | FailPoint::WriterPresumedDead => {
                 &[(100, 1), (500, 1), (1000, 1)]
             }
+            FailPoint::SenderGivesUp => &[(200, 1), (700, 1)],
             FailPoint::TableClaimMissed => &[(500, 1), (1000, 1)],
             FailPoint::WindowKept => &[(1000, 1)],
         };

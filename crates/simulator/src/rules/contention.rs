@@ -1,7 +1,7 @@
 //! Waves of random key-value transactions on a dozen keys in a few ranges. The model judges them, so they need no promise of their own.
 //!
 //! They mix what SQL workloads keep apart: every isolation level, lock mode and commit path meets every other on the same keys, while
-//! ranges split and leaders move. The transactions of a wave begin together. In most waves each writes its own rows and reads those of the
+//! ranges split and merge and leaders move. The transactions of a wave begin together. In most waves each writes its own rows and reads those of the
 //! others, because transactions that queue for a lock do not race.
 
 use crate::dice::Dice;
@@ -59,6 +59,10 @@ const HAZARDS: &[(FailPoint, Option<&str>)] = &[
     (FailPoint::AnswerLost, Some("one-phase commit")),
 ];
 
+/// In some seeds the coordinator stops asking after these have lost their answers. It must then report only what it knows.
+const UNANSWERED_REQUESTS: [&str; 4] =
+    ["prewrite", "roll back", "commit primary", "one-phase commit"];
+
 #[derive(Serialize, Deserialize)]
 pub struct Contention {
     hazards: Vec<Injection>,
@@ -67,6 +71,9 @@ pub struct Contention {
     wave_gap_ms: u64,
     large_percent: u64,
     deferred_percent: u64,
+    /// Of the waves, how many meet a split, a merge or a leader transfer.
+    #[serde(default)]
+    reshaping_percent: u64,
     #[serde(skip)]
     is_split: Cell<bool>,
 }
@@ -94,6 +101,8 @@ enum Action {
     Validate(u8),
     Split(u8),
     Unsplit,
+    /// Merges the ranges that meet at that row, or else splits there.
+    Reshape(u8),
     /// Moves the leader of that row's range to this node.
     Lead(u8),
 }
@@ -137,12 +146,20 @@ impl Workload for Contention {
             let (point, request) = dice.pick(HAZARDS);
             hazards.push(Injection::choose(dice, point, request));
         }
+        if dice.chance(25) {
+            let losses = UNANSWERED_REQUESTS.map(|request| (FailPoint::AnswerLost, Some(request)));
+            for (point, request) in losses.into_iter().chain([(FailPoint::SenderGivesUp, None)]) {
+                let request = request.map(str::to_owned);
+                hazards.push(Injection { point, request, per_mille: 400, delay_ms_max: 1 });
+            }
+        }
         Some(Self {
             hazards,
             spreads_leaders: dice.chance(70),
             wave_gap_ms: WAVE_GAP_MS_MIN + 6 * round_ms,
             large_percent: dice.pick(&[0, 10, 40]),
             deferred_percent: dice.pick(&[0, 20, 60]),
+            reshaping_percent: dice.pick(&[0, 30, 90]),
             is_split: Cell::new(false),
         })
     }
@@ -207,6 +224,11 @@ impl Contention {
                 _ => Action::Read(ConsistencyLevel::Strong),
             },
         ));
+        if dice.chance(self.reshaping_percent) {
+            let row = 2 * (1 + dice.index(usize::from(ROWS / 2 - 1)) as u8);
+            let action = if dice.chance(25) { Action::Lead(row) } else { Action::Reshape(row) };
+            timed.push((self.wave_gap_ms / 2, action));
+        }
         let place = |(spread_ms, action)| TimedAction {
             after_ms: start_ms + dice.within(0..=spread_ms),
             machine: dice.index(60),
@@ -324,6 +346,15 @@ impl Action {
             // These are refused while the range changes otherwise.
             Self::Split(row) => drop(kv.split_at(&key(row)).await),
             Self::Unsplit => drop(kv.unsplit(&table).await),
+            Self::Reshape(row) => {
+                let here = node.store.group_at(&key(row)).map(|replica| replica.descriptor());
+                if here.is_some_and(|range| range.span.start == key(row)) {
+                    drop(kv.unsplit(&Span::point(key(row))).await);
+                    drop(kv.placement().merges.merge_at(&key(row)).await);
+                } else {
+                    drop(kv.split_at(&key(row)).await);
+                }
+            }
             Self::Lead(row) => {
                 if let Some(range) = node.store.group_at(&key(row)).map(|replica| replica.range()) {
                     drop(kv.transfer_leader(range, node.identity.node).await);
