@@ -74,7 +74,7 @@ impl DiskGate {
         let mut warned = self.warned.lock();
         if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned = Some(Instant::now());
-            tracing::error!("the disk is full and the ballast is used up: waiting for free space");
+            tracing::error!(target: "storage::ballast", "the disk is full and the ballast is used up: waiting for free space");
         }
         drop(warned);
         std::thread::sleep(RETRY_INTERVAL);
@@ -108,7 +108,7 @@ impl DiskGate {
         if bytes > 0
             && let Err(error) = self.ballast.grow(bytes)
         {
-            tracing::debug!(%error, "failed to grow the ballast file");
+            tracing::debug!(target: "storage::ballast", %error, "failed to grow the ballast file");
         }
     }
 

@@ -32,7 +32,7 @@ impl RangeContext<'_> {
         Service::AbandonedWrites.spawn(|tracker| async move {
             let range = RangeContext::new(&node, &group, &gate);
             if let Err(error) = range.sweep(vec![txn], spans, generation, &tracker).await {
-                tracing::debug!(%txn, %error, "rolled-back versions stay until the next sweep");
+                tracing::debug!(target: "transactions::context::decision", %txn, %error, "rolled-back versions stay until the next sweep");
             }
         });
     }
