@@ -257,7 +257,7 @@ fn options(text: &str) -> SqlResult<Vec<(String, String)>> {
 }
 
 impl Session {
-    pub(crate) async fn open(
+    async fn open(
         server: Arc<Server>,
         core: Arc<SessionCore>,
         database: Arc<DatabaseDescriptor>,
