@@ -31,7 +31,7 @@ use expr::session_facts::{
 };
 use settings::registry::{at, position};
 use sql_base::limits::{Deadline, Limits};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -66,6 +66,10 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
 fn block_on_call<T>(work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
     block_on(work).map_err(|mut error| {
         (error.retryable, error.about) = (false, None);
+        if error.sqlstate == sqlstate::ADMIN_SHUTDOWN {
+            // No exception handler may keep a session alive on a node that stops.
+            error.severity = Severity::Fatal;
+        }
         error
     })
 }
