@@ -25,8 +25,6 @@ use tracing_subscriber::filter::Targets;
 use virtual_time::fiber::Stacks;
 use virtual_time::system::processor_time;
 
-/// As a real node's threads have.
-const STACK_BYTES: usize = 32 << 20;
 /// A client that is later than this skips a step.
 const LATENESS_MS_MAX: u64 = 200;
 /// For settings and new tables to reach every node, before the first fault.
@@ -53,7 +51,7 @@ pub struct Report {
 /// Only once in a process. The timeline, as far as `log` selects it, goes to standard output.
 pub fn simulate(seed: u64, schedule: Schedule, log: Targets) -> anyhow::Result<Report> {
     let stacks = Stacks::reserve();
-    let simulation = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
+    let simulation = World::thread().spawn(move || {
         let world = World::create(seed, schedule.cluster.clone(), stacks);
         tracing::subscriber::set_global_default(Log(log))?;
         let run = Rc::new(Run::new(world, schedule)?);

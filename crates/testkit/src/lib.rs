@@ -17,6 +17,7 @@
 //! conversation.rs   several sessions interleaved by a script or a seed, against either server
 //! protocol.rs       the client's side of PostgreSQL's protocol
 //! simple_client.rs  a session that keeps command tags
+//! session.rs        the same, with errors by SQLSTATE, retries and polling
 //! ```
 //!
 //! Invariants, as absences: nothing here is linked into the binary; nothing listens beyond
@@ -35,6 +36,7 @@ pub mod pki;
 pub mod postgres;
 pub mod protocol;
 pub mod random;
+pub mod session;
 pub mod simple_client;
 pub mod slt;
 pub mod workload;

@@ -12,11 +12,12 @@ use crate::client::Server;
 use crate::protocol::{Connection, Reply};
 use std::io;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 
-pub struct SimpleClient {
-    connection: Connection<TcpStream>,
+pub struct SimpleClient<S = TcpStream> {
+    connection: Connection<S>,
     /// As `pg_backend_pid()`; zero if the server did not say.
     pub pid: i32,
 }
@@ -27,8 +28,16 @@ impl SimpleClient {
     pub async fn connect(server: &Server) -> io::Result<Self> {
         let stream = TcpStream::connect(("127.0.0.1", server.port)).await?;
         stream.set_nodelay(true)?;
+        Self::log_in(stream, &server.user, &server.database).await
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> SimpleClient<S> {
+    /// # Errors
+    /// The stream breaks, or the server refuses the user.
+    pub async fn log_in(stream: S, user: &str, database: &str) -> io::Result<Self> {
         let mut client = Self { connection: Connection::new(stream), pid: 0 };
-        client.connection.start_up(&[("user", &server.user), ("database", &server.database)]);
+        client.connection.start_up(&[("user", user), ("database", database)]);
         match client.answer().await?.into_iter().find(|line| line.starts_with("FATAL")) {
             Some(refusal) => Err(io::Error::other(refusal)),
             None => Ok(client),

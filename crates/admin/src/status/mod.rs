@@ -134,6 +134,14 @@ impl ClusterStatus {
         self.reporter.begin_drain();
     }
 
+    /// The text of `/metrics`.
+    ///
+    /// # Errors
+    /// A metric is malformed.
+    pub fn metrics(&self) -> Result<String, prometheus::Error> {
+        crate::metrics::render(Some(&self.node))
+    }
+
     pub async fn health(&self) -> Health {
         let conflicts = async { sql::console::open_conflicts(&self.node.server).await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);

@@ -7,7 +7,7 @@ use crate::world::{Machine, World, sleep_ms};
 use std::cell::Cell;
 
 /// Undoes a fault when it is dropped.
-pub(super) struct Undo(Option<Box<dyn FnOnce()>>);
+pub struct Undo(Option<Box<dyn FnOnce()>>);
 
 impl Undo {
     fn by(undo: impl FnOnce() + 'static) -> Self {
@@ -46,11 +46,7 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
                 Noise { machine: Some(machine), services, loss_percent: 100, ..Noise::default() };
             vec![add_noise(world, noise)]
         }
-        Fault::Pause(target) => {
-            let machine = target.find(world);
-            tracing::info!("m{} is paused", machine.index);
-            vec![count_in(&machine.pauses), silence(world, machine)]
-        }
+        Fault::Pause(target) => pause(world, target.find(world)),
         Fault::Crash { target, has_power } => {
             let machine = target.find(world);
             let silence = (!has_power).then(|| silence(world, machine));
@@ -105,7 +101,7 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
 }
 
 /// The machine stays down until the result is dropped.
-pub(super) fn kill(world: &World, machine: &'static Machine) -> Undo {
+pub fn kill(world: &World, machine: &'static Machine) -> Undo {
     tracing::info!("m{} is killed", machine.index);
     machine.kill(world.draw());
     count_in(&machine.outages)
@@ -116,11 +112,16 @@ pub(super) fn kill_all(world: &World) -> Vec<Undo> {
 }
 
 /// As [`kill`], after a drain.
-pub(super) async fn stop(world: &World, machine: &'static Machine) -> Undo {
+pub async fn stop(world: &World, machine: &'static Machine) -> Undo {
     if let Some(process) = machine.process() {
         process.drain().await;
     }
     kill(world, machine)
+}
+
+pub fn pause(world: &'static World, machine: &'static Machine) -> Vec<Undo> {
+    tracing::info!("m{} is paused", machine.index);
+    vec![count_in(&machine.pauses), silence(world, machine)]
 }
 
 fn add_noise(world: &'static World, noise: Noise) -> Undo {
@@ -162,7 +163,11 @@ fn cut(
     peer: Option<usize>,
     direction: Direction,
 ) -> Undo {
-    let cuts = pairs(world, machine, peer, direction);
+    cut_links(world, pairs(world, machine, peer, direction))
+}
+
+/// Each pair says from which machine to which.
+pub fn cut_links(world: &'static World, cuts: Vec<(usize, usize)>) -> Undo {
     tracing::info!("cut: {cuts:?}");
     world.network.links().cuts.extend(&cuts);
     Undo::by(move || cuts.iter().for_each(|cut| remove_one(&mut world.network.links().cuts, cut)))

@@ -8,11 +8,11 @@
 //! operator.rs   losses of data and changes of the cluster: one at a time, each until the cluster has recovered
 //! ```
 
-mod accidents;
+pub mod accidents;
 pub mod causes;
 mod choice;
 mod injection;
-mod operator;
+pub mod operator;
 
 pub use choice::{Wishes, choose};
 pub use injection::Injection;

@@ -7,6 +7,7 @@ use super::Intervention;
 use super::accidents::{kill, kill_all, stop};
 use crate::inspect::{self, eventually};
 use crate::world::{Disk, Machine, World, sleep_ms};
+use core_domain::NodeId;
 use core_domain::record::{self, FORMAT};
 use node::decommission::{self, Action, Held, Progress, Request};
 use storage::LossKind;
@@ -115,8 +116,7 @@ impl Operator {
 
     async fn change_address(&self, machine: &'static Machine, down_ms: u64) {
         let _down = stop(self.world, machine).await;
-        let old = machine.address.replace(self.world.new_address(machine.index));
-        self.world.network.links().routes.remove(&old);
+        self.world.change_address(machine);
         sleep_ms(down_ms).await;
     }
 
@@ -132,18 +132,9 @@ impl Operator {
 
     /// An order without an answer may have been taken, so it is repeated.
     async fn decommission(&self, machine: &'static Machine) {
-        eventually("decommission", async || order(machine, Action::Begin).await.map(drop)).await;
-        sleep_ms(DECOMMISSION_NEWS_MS).await;
-        eventually("decommission", async || match order(machine, Action::Watch).await? {
-            Progress {
-                held: Held { replicas: 0, writes: 0 },
-                obstacle: None,
-                is_leaving: true,
-                ..
-            } => Ok(()),
-            progress => Err(format!("m{}: {progress:?}", machine.index)),
-        })
-        .await;
+        let begin = Request { node: None, action: Action::Begin };
+        eventually("decommission", async || order(machine, begin).await).await;
+        await_departure(machine, None).await;
         let _down = stop(self.world, machine).await;
         machine.is_retired.set(true);
     }
@@ -180,10 +171,26 @@ impl Operator {
     }
 }
 
-async fn order(machine: &Machine, action: Action) -> Result<Progress, String> {
+/// Asks `machine` until `node`, or else its own, holds nothing.
+pub async fn await_departure(machine: &Machine, node: Option<NodeId>) -> Progress {
+    sleep_ms(DECOMMISSION_NEWS_MS).await;
+    let watch = Request { node, action: Action::Watch };
+    eventually("decommission", async || match order(machine, watch).await? {
+        done @ Progress {
+            held: Held { replicas: 0, writes: 0 },
+            obstacle: None,
+            is_leaving: true,
+            ..
+        } => Ok(done),
+        progress => Err(format!("m{}: {progress:?}", machine.index)),
+    })
+    .await
+}
+
+pub async fn order(machine: &Machine, request: Request) -> Result<Progress, String> {
     let process = inspect::is_serving(machine)?;
     let handler = process.endpoint.handler(decommission::SERVICE).expect("a serving node has it");
-    let request = record::encode(&Request { node: None, action }).into();
+    let request = record::encode(&request).into();
     let answer = process.run(async move { handler.handle(request).await }).await;
     let answer = answer.ok_or("the node has stopped")??;
     record::decode("a decommission's progress", &answer).map_err(|error| error.to_string())

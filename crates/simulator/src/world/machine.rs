@@ -4,6 +4,7 @@ use super::disk::Disk;
 use super::process::{Process, Serving};
 use super::{World, true_clocks};
 use crate::timeline::{self, now_ms};
+use core_domain::Locality;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ const MILLION: u64 = 1_000_000;
 pub struct Machine {
     pub index: usize,
     pub address: RefCell<String>,
+    pub locality: RefCell<Locality>,
     pub disk: RefCell<Arc<Disk>>,
     pub binary_version: Cell<u32>,
     pub wall_offset_ms: Cell<i64>,
@@ -34,10 +36,17 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub(super) fn new(index: usize, address: String, binary_version: u32, drift_ppm: i64) -> Self {
+    pub(super) fn new(
+        index: usize,
+        address: String,
+        locality: Locality,
+        binary_version: u32,
+        drift_ppm: i64,
+    ) -> Self {
         Self {
             index,
             address: RefCell::new(address),
+            locality: RefCell::new(locality),
             disk: RefCell::new(Disk::empty()),
             binary_version: Cell::new(binary_version),
             wall_offset_ms: Cell::new(0),

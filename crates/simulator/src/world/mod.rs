@@ -30,6 +30,8 @@ use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::timeline::{self, now_ms};
 use bucket::Bucket;
+use cluster::Transport;
+use core_domain::ClusterVersion;
 use core_domain::probes::CodeProbe;
 use core_domain::record::FORMAT;
 use core_domain::version::PREVIOUS;
@@ -38,8 +40,15 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::LocalSet;
+use tokio_util::sync::CancellationToken;
+use transport::{Endpoint, SimulatedTransport};
 use virtual_time::fiber::Stacks;
 use virtual_time::system::{self, Clocks};
+
+/// As a real node's threads have.
+const STACK_BYTES: usize = 32 << 20;
+/// The place in the network from which an operator's commands come. No machine has this index.
+const OPERATOR_MACHINE: usize = 255;
 
 pub struct World {
     pub plan: ClusterPlan,
@@ -66,6 +75,11 @@ pub struct Hold {
 }
 
 impl World {
+    /// The thread on which to create a world.
+    pub fn thread() -> std::thread::Builder {
+        std::thread::Builder::new().stack_size(STACK_BYTES)
+    }
+
     /// Makes the calling thread the simulation's. A process can have one world.
     pub fn create(seed: u64, plan: ClusterPlan, stacks: Stacks) -> &'static Self {
         let dice = Dice::new(seed);
@@ -163,6 +177,7 @@ impl World {
         let machine = Box::leak(Box::new(Machine::new(
             index,
             self.new_address(index),
+            self.plan.locality_of(index).parse().expect("a valid locality"),
             binary_version,
             drift_ppm,
         )));
@@ -171,11 +186,31 @@ impl World {
     }
 
     /// An unused address, which leads to `machine`. It is numeric, so no resolver is asked.
-    pub fn new_address(&self, machine: usize) -> String {
+    fn new_address(&self, machine: usize) -> String {
         self.addresses_given.set(self.addresses_given.get() + 1);
         let address = format!("192.0.2.{}:5434", self.addresses_given.get());
         self.network.links().routes.insert(address.clone(), machine);
         address
+    }
+
+    /// Its old address leads nowhere afterwards.
+    pub fn change_address(&self, machine: &Machine) {
+        let old = machine.address.replace(self.new_address(machine.index));
+        self.network.links().routes.remove(&old);
+    }
+
+    /// That of a command which talks to nodes, and belongs to no cluster. Only the scenario's tasks may use it.
+    pub fn operator_transport(&self) -> Arc<dyn Transport> {
+        let (place, version) =
+            ((OPERATOR_MACHINE, String::new()), ClusterVersion::new(FORMAT, PREVIOUS));
+        let (runtime, ended) = (tokio::runtime::Handle::current(), CancellationToken::new());
+        Arc::new(SimulatedTransport(Endpoint::listen(
+            &self.network,
+            place,
+            version,
+            runtime,
+            ended,
+        )))
     }
 
     fn all_machines(&self) -> Vec<&'static Machine> {

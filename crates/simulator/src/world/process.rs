@@ -86,7 +86,7 @@ impl Process {
         };
         let config = Config {
             join: world.join_list(),
-            locality: plan.locality_of(machine.index).parse().expect("a valid locality"),
+            locality: machine.locality.borrow().clone(),
             binary_version: binary,
             raft: Tuning { log_entries_max: plan.log_entries_max, ..Tuning::default() },
             ..Config::default()
