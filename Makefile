@@ -85,6 +85,9 @@ fuzz:
 ## soak: the long versions of the process-level tests, optimised
 soak: setup-tests
 	@SHANGHAI_SOAK=1 cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --tests --profile soak --run-ignored all --no-fail-fast
+	@for seed in $$(seq 2 50); do \
+		SHANGHAI_SEED=$$seed cargo nextest run $(OPTIMISED) $(WITH_PLANTED_BUGS) --workspace --test simulator repairs::operator || exit; \
+	done
 
 ## suites: other projects' own tests, on PostgreSQL and on Shanghai. ARGS=rails runs one; ARGS=--help lists the options
 suites: build

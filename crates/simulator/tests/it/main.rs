@@ -1,44 +1,42 @@
-//! Runs the simulator as `make sim` does, on an unoptimized build.
+//! Seeds of the simulator, and hand-written tests on its clusters.
 
+mod isolation;
+mod online_indexes;
 mod planted;
+mod regions;
+mod repairs;
 mod rules;
+mod seeds;
+mod table_locks;
 
-use std::process::Command;
+use simulator::script::{Node, until};
+use testkit::session::Session;
 
-/// Whether it has passed, and what it has printed.
-fn simulator(arguments: &str) -> (bool, String) {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_simulator")).args(arguments.split(' ')).output().unwrap();
-    (
-        output.status.success(),
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
-    )
+/// Whether `make soak` runs: longer versions of the same tests.
+fn soak() -> bool {
+    std::env::var_os("SHANGHAI_SOAK").is_some()
 }
 
-#[test]
-fn a_seed_gives_the_same_run_twice() {
-    let (has_passed, printed) =
-        simulator("search --from 1 --seeds 2 --twice --jobs 1 --shrink-seconds 0");
-    assert!(has_passed && printed.contains("seeds: 2,"), "{printed}");
+/// Has `node` lead the ranges that meet the condition `ranges`.
+fn lead(node: &Node, ranges: &str) {
+    let (mut session, id) = (node.session(), node.id());
+    let elsewhere = format!(
+        "SELECT range_id FROM shanghai.ranges WHERE {ranges} AND leader_node IS DISTINCT FROM {id}"
+    );
+    until(|| {
+        let left = session.rows(&elsewhere);
+        for range in &left {
+            // A transfer that fails is repeated.
+            let _ = session.ask(&format!("ALTER RANGE {range} TRANSFER LEADER TO {id}"));
+        }
+        if left.is_empty() { Ok(()) } else { Err(format!("node {id} does not lead {left:?}")) }
+    });
 }
 
-/// Each has found a fault, or a planted bug, with any seed.
-#[test]
-fn stored_schedules_pass() {
-    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schedules");
-    let files: Vec<_> = std::fs::read_dir(directory).unwrap().map(Result::unwrap).collect();
-    assert!(!files.is_empty());
-    for file in files {
-        let name = file.file_name().into_string().unwrap();
-        let (has_passed, printed) =
-            simulator(&format!("replay --seed 1 --log off --schedule tests/schedules/{name}"));
-        assert!(has_passed && printed.contains("passes"), "{name}: {printed}");
-    }
-}
-
-#[test]
-fn three_minutes_of_seeds_pass() {
-    // A count and not a time, so that every machine runs the same ones.
-    let (has_passed, printed) = simulator("search --from 6 --seeds 9 --jobs 1 --shrink-seconds 0");
-    assert!(has_passed && printed.contains("seeds: 9,"), "{printed}");
+/// The only row of a query.
+#[track_caller]
+fn value(session: &mut Session, sql: &str) -> String {
+    let mut rows = session.rows(sql);
+    assert_eq!(rows.len(), 1, "{sql}: {rows:?}");
+    rows.remove(0)
 }

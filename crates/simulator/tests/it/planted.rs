@@ -1,6 +1,6 @@
 //! Shows that the checkers of features and the drills can fail.
 
-use crate::simulator;
+use crate::seeds::simulator;
 
 /// Like every stored schedule, it passes without a planted bug.
 const ALL: &str = "every_feature_and_drill";

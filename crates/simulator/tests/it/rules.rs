@@ -1,6 +1,6 @@
 //! The model names the rule that a planted bug breaks, although no client checks an answer.
 
-use crate::simulator;
+use crate::seeds::simulator;
 use serde_json::{Value, json};
 
 /// The first schedule with the workload `contention` on three nearby nodes, without its faults and other workloads.

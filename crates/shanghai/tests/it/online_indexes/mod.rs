@@ -1,8 +1,7 @@
-//! CREATE and DROP INDEX CONCURRENTLY on three real nodes.
+//! CREATE and DROP INDEX CONCURRENTLY on three real nodes. The other tests of them run on simulated nodes.
 
-mod failures;
 mod load;
-mod states;
+mod write_only;
 
 use crate::binary;
 use crate::consistency::has_three_replicas;
@@ -24,7 +23,6 @@ struct Client(SimpleClient);
 
 /// A statement that runs while the test goes on.
 struct Running {
-    pid: i32,
     answer: JoinHandle<io::Result<Vec<String>>>,
 }
 
@@ -106,7 +104,7 @@ impl Client {
 impl Running {
     async fn on(node: &NodeProcess, sql: &str) -> Self {
         let (Client(mut client), sql) = (Client::of(node).await, sql.to_owned());
-        Self { pid: client.pid, answer: tokio::spawn(async move { client.query(&sql).await }) }
+        Self { answer: tokio::spawn(async move { client.query(&sql).await }) }
     }
 
     async fn ends_with(self, beginning: &str) {

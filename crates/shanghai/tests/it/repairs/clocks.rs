@@ -1,7 +1,7 @@
-//! Nodes with wrong clocks, and what a time that a user names means.
+//! Processes with wrong clocks, and what a time that a user names means.
 
 use crate::backups::{Folder, assert_has, run};
-use crate::consistency::{ask, has_three_replicas, until};
+use crate::consistency::{ask, until};
 use crate::{binary, file};
 use core_domain::Timestamp;
 use core_domain::time::machine_micros;
@@ -13,17 +13,16 @@ use testkit::simple_client::BlockingClient;
 use testkit::{NodeProcess, output_of, overtime};
 
 const HOUR: i64 = 3600;
-const OFFSET_METRIC: &str = "shanghai_clock_offset_seconds";
 
 /// The wall clock of one node's machine. `skewed_clock.c` shifts it for that process alone.
-pub(super) struct SkewedClock {
+struct SkewedClock {
     dir: tempfile::TempDir,
     offset: File,
 }
 
 impl SkewedClock {
     /// A clock that is right.
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-o"]).arg(dir.path().join("clock.so"));
@@ -34,19 +33,19 @@ impl SkewedClock {
     }
 
     /// Puts it ahead of the true time, or behind. A running node sees that at once.
-    pub(super) fn set_seconds(&self, seconds: i64) {
+    fn set_seconds(&self, seconds: i64) {
         self.offset.write_all_at(&(seconds * 1000).to_ne_bytes(), 0).unwrap();
     }
 
     /// For [`NodeProcess::start_with`].
-    pub(super) fn launcher(&self) -> Vec<String> {
+    fn launcher(&self) -> Vec<String> {
         let dir = self.dir.path().display();
         let preload = format!("LD_PRELOAD={dir}/clock.so");
         vec!["env".to_owned(), preload, format!("CLOCK_OFFSET_FILE={dir}/offset")]
     }
 
     /// Starts `node` with this clock, and does not wait for it.
-    pub(super) fn start(&self, node: &mut NodeProcess) {
+    fn start(&self, node: &mut NodeProcess) {
         self.start_with(node, &[]);
     }
 
@@ -98,33 +97,6 @@ fn shown_error(node: &NodeProcess, function: &str) -> f64 {
         .1
 }
 
-/// A crash of the leader may leave the timestamps a little ahead; a wrong clock would move them by an hour.
-#[track_caller]
-fn assert_true_time(nodes: &[NodeProcess]) {
-    for node in nodes {
-        let errors =
-            [draw(node).1, shown_error(node, "now()"), shown_error(node, "clock_timestamp()")];
-        assert!(errors.iter().all(|error| error.abs() < 10.0), "off by {errors:?} s");
-    }
-}
-
-fn lead_system_range(node: &NodeProcess) {
-    until("the node serves", &node.server(), "SELECT txid_current()", |_| true);
-    let (server, id) = (node.server(), node.metric("shanghai_node_id").to_string());
-    let leads = || {
-        let leader = ask(&server, "SELECT leader_node FROM shanghai.ranges WHERE range_id = 1").0;
-        leader.as_ref() == Ok(&id)
-    };
-    let mut has_led = false;
-    overtime::blocking_until(|| {
-        // A transfer that fails is repeated.
-        let _ = ask(&server, &format!("ALTER RANGE 1 TRANSFER LEADER TO {id}"));
-        has_led = leads();
-        has_led
-    });
-    assert!(has_led, "node {id} never leads the system range");
-}
-
 /// Inserts the row `id`, notes the time on `noter`, and inserts the next row once the manual's bound has passed.
 fn note_between(writer: &NodeProcess, noter: &NodeProcess, id: u32) -> String {
     let insert = |id| {
@@ -156,91 +128,6 @@ fn newest_restored_row(node: &NodeProcess, folder: &Folder, time: &str) -> Resul
 fn assert_means(node: &NodeProcess, folder: &Folder, time: &str, id: u32) {
     assert_eq!(newest_row_at(node, time), Ok(id.to_string()), "as of {time}");
     assert_eq!(newest_restored_row(node, folder, time), Ok(id.to_string()), "restored to {time}");
-}
-
-#[track_caller]
-fn await_offset(node: &NodeProcess, asked: &NodeProcess, seconds: i64) {
-    let health = || asked.http("/health/cluster").unwrap().1;
-    let is_reported = || {
-        (node.metric(OFFSET_METRIC) - seconds as f64).abs() < 2.0
-            && health().contains("\"clock_offset\"") == (seconds != 0)
-    };
-    overtime::blocking_until(is_reported);
-    assert!(is_reported(), "{} s: {}", node.metric(OFFSET_METRIC), health());
-}
-
-#[test]
-fn one_wrong_clock_of_three_moves_neither_timestamps_nor_named_times() {
-    let mut nodes: Vec<NodeProcess> =
-        (0..3).map(|_| NodeProcess::new(binary(), Vec::new(), &[])).collect();
-    let (clock, folder) = (SkewedClock::new(), Folder::new());
-    NodeProcess::introduce(&mut nodes);
-    clock.set_seconds(HOUR);
-    clock.start(&mut nodes[0]);
-    nodes[1..].iter_mut().for_each(NodeProcess::start);
-    nodes.iter_mut().for_each(NodeProcess::wait_ready);
-    has_three_replicas(&nodes[1].server());
-    run(&nodes[1].server(), "CREATE TABLE t (id int PRIMARY KEY)");
-    folder.back_up(&nodes[1].server());
-    lead_system_range(&nodes[0]);
-    assert_true_time(&nodes);
-    await_offset(&nodes[0], &nodes[1], HOUR);
-    let on_wrong_node = note_between(&nodes[1], &nodes[0], 10);
-    let on_good_node = note_between(&nodes[0], &nodes[2], 20);
-
-    // Its clock jumps while it leads.
-    lead_system_range(&nodes[0]);
-    clock.set_seconds(-HOUR);
-    await_offset(&nodes[0], &nodes[1], -HOUR);
-    assert_true_time(&nodes);
-    let while_behind = note_between(&nodes[2], &nodes[0], 30);
-
-    // With one node down, the other two remember which of their clocks was right.
-    drop(nodes.pop());
-    lead_system_range(&nodes[0]);
-    clock.set_seconds(HOUR);
-    nodes[0].kill9();
-    clock.start(&mut nodes[0]);
-    lead_system_range(&nodes[0]);
-    await_offset(&nodes[0], &nodes[1], HOUR);
-    assert_true_time(&nodes);
-
-    // When both restart, the stored timestamps tell.
-    for seconds in [HOUR, -HOUR] {
-        nodes.iter_mut().for_each(NodeProcess::kill9);
-        clock.set_seconds(seconds);
-        clock.start(&mut nodes[0]);
-        nodes[1].start();
-        lead_system_range(&nodes[0]);
-        assert_true_time(&nodes);
-    }
-    let with_two = note_between(&nodes[0], &nodes[1], 40);
-
-    folder.back_up(&nodes[1].server());
-    for (time, id) in [(on_wrong_node, 10), (on_good_node, 20), (while_behind, 30), (with_two, 40)]
-    {
-        assert_means(&nodes[1], &folder, &time, id);
-    }
-    clock.set_seconds(0);
-    await_offset(&nodes[0], &nodes[1], 0);
-}
-
-#[test]
-fn a_change_of_the_oracles_leader_does_not_shift_timestamps() {
-    let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
-    nodes.iter_mut().for_each(NodeProcess::wait_ready);
-    has_three_replicas(&nodes[0].server());
-    let mut drawn = Vec::new();
-    for node in nodes.iter().cycle().take(7) {
-        lead_system_range(node);
-        drawn.push(draw(node));
-    }
-    // On a busy machine, a leader may fail to release its window in time. That lead then shrinks over several draws.
-    let shifted = drawn.windows(2).filter(|pair| pair[1].1.abs() > pair[0].1.abs() + 0.1).count();
-    assert!(shifted <= 2, "{drawn:?}");
-    nodes[0].kill9();
-    drawn.push(draw(&nodes[1]));
-    assert!(drawn.is_sorted_by(|a, b| a.0 < b.0), "{drawn:?}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Nodes that lose their disks, their addresses or their cluster, and what health says meanwhile.
 
-use crate::backups::{assert_has, run};
+use crate::backups::assert_has;
 use crate::binary;
 use crate::consistency::{has_three_replicas, until};
 use crate::deployment::Site;
@@ -81,64 +81,6 @@ fn until_healthy_on(nodes: &[NodeProcess], voters: &str) {
 
 fn until_rows(node: &NodeProcess, count: &str) {
     until("the rows", &node.server(), "SELECT count(*) FROM t", |found| found == count);
-}
-
-#[test]
-fn an_empty_node_takes_over_from_a_restarted_one_at_its_address() {
-    let mut nodes = cluster();
-    let mut voters: Vec<String> = Vec::new();
-    for node in &nodes[..2] {
-        let id = format!(
-            "SELECT node_id FROM shanghai.nodes WHERE sql_address = '127.0.0.1:{}'",
-            node.sql_port
-        );
-        voters.push(run(&node.server(), &id));
-    }
-    // First a founder, then the node that has replaced it.
-    for successor in [4, 5] {
-        restart(&mut nodes[2]);
-        until_answer(&nodes[0], "/health/cluster", HEALTHY);
-        lose_disk(&mut nodes[2]);
-        until_answer(&nodes[0], "/health/cluster", "under_replicated");
-        nodes[2].start();
-        until_healthy_on(&nodes, &format!("{{{},{successor}}}", voters.join(",")));
-    }
-    nodes[0].kill9();
-    nodes[1..].iter().for_each(|node| until_rows(node, "1"));
-}
-
-#[test]
-fn an_empty_node_takes_over_although_it_moves_at_once() {
-    let mut nodes = cluster();
-    let own_id = "SELECT node_id FROM shanghai.nodes WHERE is_local";
-    let [first, second] = [0, 1].map(|at| run(&nodes[at].server(), own_id));
-    lose_disk(&mut nodes[2]);
-    until_answer(&nodes[0], "/health/cluster", "node_dead");
-    until_answer(&nodes[1], "/health/cluster", "node_dead");
-    nodes[2].start();
-    nodes[2].wait_ready();
-    nodes[2].kill9();
-    nodes[2].listen_elsewhere();
-    nodes[2].start();
-    until_healthy_on(&nodes, &format!("{{{first},{second},4}}"));
-}
-
-#[test]
-fn a_recovered_cluster_is_healthy_only_with_three_copies() {
-    let mut nodes = cluster();
-    nodes[..2].iter_mut().for_each(restart);
-    until_answer(&nodes[2], "/health/cluster", HEALTHY);
-    nodes[..2].iter_mut().for_each(lose_disk);
-    recover(&nodes[2]);
-    until_answer(&nodes[2], "/health/cluster", r#"{"status":"degraded""#);
-
-    nodes[..2].iter_mut().for_each(NodeProcess::start);
-    let survivor =
-        run(&nodes[2].server(), "SELECT min(node_id) FROM shanghai.nodes WHERE state = 'live'");
-    nodes.reverse();
-    until_healthy_on(&nodes, &format!("{{{survivor},4,5}}"));
-    nodes[0].kill9();
-    until_rows(&nodes[1], "1");
 }
 
 #[test]

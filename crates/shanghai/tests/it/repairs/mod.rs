@@ -1,9 +1,8 @@
-//! Routine accidents and the operator's answers to them, on real processes.
+//! Routine accidents and the operator's answers to them, on real processes. Those that only wait for timers run on simulated nodes.
 
 mod backups;
 mod clocks;
 mod identity;
 mod members;
-mod operator;
 mod overload;
 mod restarts;

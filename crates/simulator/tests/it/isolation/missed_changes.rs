@@ -2,9 +2,11 @@
 
 use super::cluster::{A, B, C, Cluster, Fault};
 use super::numbered;
+use simulator::script::{Site, apply};
+use simulator::simulated_cluster;
 
-#[test]
-fn a_writers_own_schema_change_does_not_hide_one_that_it_missed() {
+#[apply(simulated_cluster!)]
+fn a_writers_own_schema_change_does_not_hide_one_that_it_missed(site: Site) {
     // A change, and a count of the rows that it must have refused, changed or indexed.
     let changes = [
         ("ALTER TABLE t# ADD CHECK (n > 0)", "SELECT count(*) FROM t# WHERE n + 0 <= 0"),
@@ -23,7 +25,7 @@ fn a_writers_own_schema_change_does_not_hide_one_that_it_missed() {
              AS $$ BEGIN NEW.n := abs(NEW.n); RETURN NEW; END $$;",
     );
     setup.extend([0, 1, 2].map(|n| numbered("CREATE TABLE t# (id int PRIMARY KEY, n int);", n)));
-    let mut cluster = Cluster::start(&setup);
+    let mut cluster = Cluster::start(site, &setup);
     let open =
         [0, 1, 2].map(|n| cluster.open(&numbered("BEGIN; INSERT INTO t# VALUES (1, -1)", n)));
     let rivals = cluster.during(Fault::Cut, &[0, 1, 2].map(|n| numbered(changes[n].0, n)));
@@ -45,11 +47,11 @@ fn a_writers_own_schema_change_does_not_hide_one_that_it_missed() {
     assert!(broken.is_empty(), "the row has escaped {broken:#?}");
 }
 
-#[test]
-fn a_reader_with_one_snapshot_does_not_see_two_schemas() {
+#[apply(simulated_cluster!)]
+fn a_reader_with_one_snapshot_does_not_see_two_schemas(site: Site) {
     let changes = ["ALTER TABLE t0 ADD c int DEFAULT 7", "ALTER TABLE t1 DROP n"];
     let setup = [0, 1].map(|n| numbered("CREATE TABLE t# AS SELECT 1 AS id, 2 AS n;", n));
-    let mut cluster = Cluster::start(&setup.concat());
+    let mut cluster = Cluster::start(site, &setup.concat());
     let read = |n| numbered("SELECT to_jsonb(x) FROM t# x", n);
     let open = [(0, "SERIALIZABLE"), (1, "REPEATABLE READ")]
         .map(|(n, level)| cluster.open(&format!("BEGIN ISOLATION LEVEL {level}; {}", read(n))));
@@ -66,8 +68,8 @@ fn a_reader_with_one_snapshot_does_not_see_two_schemas() {
     rivals.into_iter().for_each(|rival| drop(rival.committed()));
 }
 
-#[test]
-fn an_error_that_follows_from_a_missed_change_is_a_serialization_failure() {
+#[apply(simulated_cluster!)]
+fn an_error_that_follows_from_a_missed_change_is_a_serialization_failure(site: Site) {
     // A change, and a statement that succeeds only before it.
     let cases = [
         ("ALTER TABLE t0 DROP n", "SELECT n FROM t0"),
@@ -75,7 +77,7 @@ fn an_error_that_follows_from_a_missed_change_is_a_serialization_failure() {
         ("DROP TABLE t2", "INSERT INTO t2 VALUES (2, 2)"),
     ];
     let setup = [0, 1, 2].map(|n| numbered("CREATE TABLE t# (id int PRIMARY KEY, n int);", n));
-    let mut cluster = Cluster::start(&setup.concat());
+    let mut cluster = Cluster::start(site, &setup.concat());
     let open = [0, 1, 2].map(|n| cluster.open(&numbered("BEGIN; INSERT INTO t# VALUES (1, 1)", n)));
     let rivals = cluster.during(Fault::Cut, &cases.map(|(change, _)| change));
     cluster.session(A).rows("SELECT count(*) FROM pg_class");
@@ -87,9 +89,10 @@ fn an_error_that_follows_from_a_missed_change_is_a_serialization_failure() {
     rivals.into_iter().for_each(|rival| drop(rival.committed()));
 }
 
-#[test]
-fn serializable_transactions_show_no_write_skew_through_truncate() {
+#[apply(simulated_cluster!)]
+fn serializable_transactions_show_no_write_skew_through_truncate(site: Site) {
     let mut cluster = Cluster::start(
+        site,
         "CREATE TABLE x (id int PRIMARY KEY); CREATE TABLE y (id int PRIMARY KEY);
          INSERT INTO x VALUES (1)",
     );
@@ -103,9 +106,10 @@ fn serializable_transactions_show_no_write_skew_through_truncate() {
     assert_eq!(counted, if committed { "1" } else { "0" });
 }
 
-#[test]
-fn serial_values_are_unique_after_a_restart_that_a_node_has_missed() {
+#[apply(simulated_cluster!)]
+fn serial_values_are_unique_after_a_restart_that_a_node_has_missed(site: Site) {
     let mut cluster = Cluster::start(
+        site,
         "CREATE TABLE by_serial (id serial, n int);
          CREATE TABLE by_identity (id int GENERATED ALWAYS AS IDENTITY, n int)",
     );

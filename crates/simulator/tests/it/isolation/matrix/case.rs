@@ -1,7 +1,7 @@
 //! One cell of the matrix: its tables, its two transactions, and the queries that show what they left.
 
 use super::changes::Change;
-use crate::isolation::session::{Answer, Failure, Session};
+use testkit::session::{Answer, Failure, Session};
 
 /// The role that owns the tables. Policies would not apply to a superuser.
 pub const OWNER: &str = "app";

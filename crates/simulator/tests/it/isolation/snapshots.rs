@@ -1,12 +1,13 @@
 //! A statement reads schema and rows as of one timestamp, at every consistency level.
 
 use super::cluster::{A, B, C, Cluster, Fault};
-use super::session::{Answer, Pending};
+use simulator::script::{Pending, Site, apply, sleep, until};
+use simulator::simulated_cluster;
+use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::rc::Rc;
 use std::time::Duration;
-use testkit::overtime;
+use testkit::session::Answer;
 
 const PARTITIONED: &str = "
     CREATE TABLE p# (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
@@ -14,9 +15,9 @@ const PARTITIONED: &str = "
     CREATE TABLE p#_high PARTITION OF p# FOR VALUES FROM (50) TO (100);
     INSERT INTO p# SELECT i, i % 50 FROM generate_series(0, 99) i";
 
-#[test]
-fn an_old_snapshot_loses_no_rows_of_a_partition_that_has_changed() {
-    let cluster = Cluster::start("");
+#[apply(simulated_cluster!)]
+fn an_old_snapshot_loses_no_rows_of_a_partition_that_has_changed(site: Site) {
+    let cluster = Cluster::start(site, "");
     let changes = [
         "CREATE INDEX ON p#_low (n)",
         "TRUNCATE p#_low",
@@ -68,12 +69,18 @@ fn an_old_snapshot_loses_no_rows_of_a_partition_that_has_changed() {
 
 /// Every state that `changes` commit gives `query` the answer `right`. Sessions on all nodes poll the
 /// query at both weaker levels, while B commits the changes several times.
-fn assert_weak_reads_see_committed_states(changes: &[&str], query: &'static str, right: &str) {
+fn assert_weak_reads_see_committed_states(
+    site: Site,
+    changes: &[&str],
+    query: &'static str,
+    right: &str,
+) {
     let cluster = Cluster::start(
+        site,
         "CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL);
          INSERT INTO t SELECT i, i FROM generate_series(1, 100) i",
     );
-    let is_over = Arc::new(AtomicBool::new(false));
+    let is_over = Rc::new(Cell::new(false));
     let mut readers = Vec::new();
     for (node, level) in [(A, "causal"), (B, "causal"), (C, "causal"), (A, "eventual")] {
         let mut session = cluster.session(node);
@@ -83,9 +90,9 @@ fn assert_weak_reads_see_committed_states(changes: &[&str], query: &'static str,
         let is_over = is_over.clone();
         readers.push(Pending::spawn(move || {
             let mut seen = BTreeSet::new();
-            while !is_over.load(Ordering::Relaxed) {
+            while !is_over.get() {
                 seen.insert(session.rows(query).concat());
-                std::thread::sleep(Duration::from_millis(10));
+                sleep(Duration::from_millis(10));
             }
             (node, level, seen)
         }));
@@ -96,15 +103,16 @@ fn assert_weak_reads_see_committed_states(changes: &[&str], query: &'static str,
         // Longer than the interval at which leaders close timestamps.
         changer.run("SELECT pg_sleep(0.4)");
     }
-    is_over.store(true, Ordering::Relaxed);
+    is_over.set(true);
     for (node, level, seen) in readers.into_iter().map(Pending::join) {
         assert_eq!(Vec::from_iter(seen), [right], "{level} reads on node {node}");
     }
 }
 
-#[test]
-fn weak_reads_never_see_a_replaced_table_empty() {
+#[apply(simulated_cluster!)]
+fn weak_reads_never_see_a_replaced_table_empty(site: Site) {
     assert_weak_reads_see_committed_states(
+        site,
         &[
             "CREATE TABLE t_new (id int PRIMARY KEY, v int NOT NULL)",
             "BEGIN; INSERT INTO t_new TABLE t; DROP TABLE t; ALTER TABLE t_new RENAME TO t; COMMIT",
@@ -114,9 +122,10 @@ fn weak_reads_never_see_a_replaced_table_empty() {
     );
 }
 
-#[test]
-fn weak_reads_never_see_nulls_in_a_column_that_was_filled_when_added() {
+#[apply(simulated_cluster!)]
+fn weak_reads_never_see_nulls_in_a_column_that_was_filled_when_added(site: Site) {
     assert_weak_reads_see_committed_states(
+        site,
         &["BEGIN; ALTER TABLE t DROP v; ALTER TABLE t ADD v int; UPDATE t SET v = id;
          ALTER TABLE t ALTER v SET NOT NULL; COMMIT"],
         "SELECT sum(v) FROM t",
@@ -124,14 +133,14 @@ fn weak_reads_never_see_nulls_in_a_column_that_was_filled_when_added() {
     );
 }
 
-#[test]
-fn a_token_keeps_a_row_deleted_that_its_session_has_found_missing() {
+#[apply(simulated_cluster!)]
+fn a_token_keeps_a_row_deleted_that_its_session_has_found_missing(site: Site) {
     let removals =
         [("deleted", "DELETE FROM deleted WHERE id = 1"), ("truncated", "TRUNCATE truncated")];
     let create = |table| {
         format!("CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1);")
     };
-    let mut cluster = Cluster::start(&removals.map(|(table, _)| create(table)).concat());
+    let mut cluster = Cluster::start(site, &removals.map(|(table, _)| create(table)).concat());
     let read = |table| format!("SELECT id FROM {table} WHERE id = 1");
     let causal = |cluster: &Cluster, node| {
         let mut session = cluster.session(node);
@@ -148,8 +157,7 @@ fn a_token_keeps_a_row_deleted_that_its_session_has_found_missing() {
         for level in ["strong", "causal"] {
             let mut witness = cluster.session(B);
             witness.run(&format!("SET consistency = '{level}'"));
-            overtime::blocking_until(|| witness.rows(&read(table)).is_empty());
-            assert!(witness.rows(&read(table)).is_empty(), "the row stays on B");
+            until(|| witness.rows(&read(table)).first().map_or(Ok(()), |_| Err("the row stays")));
             let token = witness.rows("SHOW causal_token").concat().replace("(empty)", "");
             let mut moved = causal(&cluster, A);
             let set = moved.ask(&format!("SET causal_token = '{token}'"));

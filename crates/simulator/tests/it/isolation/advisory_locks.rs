@@ -1,7 +1,8 @@
 //! A session whose advisory lock has lapsed commits nothing, even if it wrote nothing or has unlocked since.
 
 use super::cluster::{A, B, Cluster, Fault};
-use super::session::Pending;
+use simulator::script::{Pending, Site, apply};
+use simulator::simulated_cluster;
 
 /// Each waits, under the lock `#`, until the table `gate` has a row.
 const HOLDERS: [&str; 4] = [
@@ -13,9 +14,10 @@ const HOLDERS: [&str; 4] = [
        INSERT INTO log VALUES (#); PERFORM pg_advisory_unlock_all(); END $$",
 ];
 
-#[test]
-fn a_lock_that_lapses_within_a_statement_fails_it() {
+#[apply(simulated_cluster!)]
+fn a_lock_that_lapses_within_a_statement_fails_it(site: Site) {
     let mut cluster = Cluster::start(
+        site,
         "CREATE TABLE gate (id int PRIMARY KEY); CREATE TABLE log (id int);
          CREATE FUNCTION await_gate() RETURNS void LANGUAGE plpgsql AS $$ BEGIN
              WHILE NOT EXISTS (TABLE gate) LOOP PERFORM pg_sleep(1); END LOOP;

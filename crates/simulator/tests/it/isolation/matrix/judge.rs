@@ -9,8 +9,8 @@
 //! is open, their locks do not conflict, and each may also see what it sees there.
 
 use super::case::{self, Case, Level, Outcome, Role};
-use crate::isolation::session::Session;
 use testkit::Postgres;
+use testkit::session::Session;
 
 /// What happened on Shanghai, or in a replay.
 #[derive(Debug)]

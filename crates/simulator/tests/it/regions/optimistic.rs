@@ -1,7 +1,7 @@
 //! `SET locking = 'optimistic'`: no statement waits, and COMMIT fails where a lock would have mattered.
 
-use crate::isolation::session::Session;
-use crate::node;
+use simulator::script::{Site, apply};
+use simulator::simulated_cluster;
 
 const TABLES: &str = "CREATE TABLE parent (id int PRIMARY KEY, code int UNIQUE, n int);
     CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent, during int4range, EXCLUDE USING gist (during WITH &&));
@@ -33,10 +33,10 @@ fn begin(isolation: &str) -> String {
     format!("SET locking = optimistic; SET lock_timeout = '5s'; BEGIN ISOLATION LEVEL {isolation}")
 }
 
-#[test]
-fn the_later_of_two_conflicting_commits_fails() {
-    let node = node();
-    let [mut first, mut second] = [(); 2].map(|()| Session::connect(&node.server()));
+#[apply(simulated_cluster!)]
+fn the_later_of_two_conflicting_commits_fails(site: Site) {
+    let [node] = site.add([""]);
+    let [mut first, mut second] = [(); 2].map(|()| node.session());
     for isolation in ["REPEATABLE READ", "SERIALIZABLE"] {
         for (one, other, can_commit) in RACES {
             first.run(&format!("DROP TABLE IF EXISTS child, parent; {TABLES}"));
@@ -52,10 +52,10 @@ fn the_later_of_two_conflicting_commits_fails() {
     }
 }
 
-#[test]
-fn a_commit_heeds_the_locks_of_pessimistic_transactions() {
-    let node = node();
-    let [mut holder, mut optimist] = [(); 2].map(|()| Session::connect(&node.server()));
+#[apply(simulated_cluster!)]
+fn a_commit_heeds_the_locks_of_pessimistic_transactions(site: Site) {
+    let [node] = site.add([""]);
+    let [mut holder, mut optimist] = [(); 2].map(|()| node.session());
     holder.run(TABLES);
     holder.run("BEGIN; SELECT FROM parent WHERE id = 1 FOR SHARE");
     optimist.run(&begin("REPEATABLE READ"));
@@ -71,20 +71,20 @@ fn a_commit_heeds_the_locks_of_pessimistic_transactions() {
     assert_eq!(holder.rows("SELECT n FROM parent ORDER BY id"), ["1", "9"]);
 }
 
-#[test]
-fn a_temporary_sequence_is_read_at_its_newest() {
-    let node = node();
-    let mut session = Session::connect(&node.server());
+#[apply(simulated_cluster!)]
+fn a_temporary_sequence_is_read_at_its_newest(site: Site) {
+    let [node] = site.add([""]);
+    let mut session = node.session();
     session.run(&format!("{TABLES}; CREATE TEMP SEQUENCE s"));
     session.run(&format!("{}; {UPDATE}; SELECT setval('s', 100)", begin("REPEATABLE READ")));
     assert_eq!(session.run("SELECT last_value FROM s")[0], "100");
     session.run("COMMIT");
 }
 
-#[test]
-fn what_needs_real_locks_takes_all_of_them() {
-    let node = node();
-    let [mut optimist, mut other] = [(); 2].map(|()| Session::connect(&node.server()));
+#[apply(simulated_cluster!)]
+fn what_needs_real_locks_takes_all_of_them(site: Site) {
+    let [node] = site.add([""]);
+    let [mut optimist, mut other] = [(); 2].map(|()| node.session());
     other.run(TABLES);
     for statement in [
         "SELECT FROM parent WHERE id = 2 FOR UPDATE SKIP LOCKED",

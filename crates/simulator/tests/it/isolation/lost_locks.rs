@@ -2,12 +2,15 @@
 
 use super::cluster::{B, Cluster, Fault};
 use super::numbered;
-use super::session::{Pending, Session};
+use simulator::script::{Pending, Site, apply, sleep};
+use simulator::simulated_cluster;
 use std::time::Duration;
+use testkit::session::Session;
 
-#[test]
-fn an_exclusion_constraint_holds_when_the_leader_loses_its_locks() {
+#[apply(simulated_cluster!)]
+fn an_exclusion_constraint_holds_when_the_leader_loses_its_locks(site: Site) {
     let mut cluster = Cluster::start(
+        site,
         "CREATE TABLE keyed (id int PRIMARY KEY, r int4range, EXCLUDE USING gist (r WITH &&));
          CREATE TABLE heap (id int, r int4range, EXCLUDE USING gist (r WITH &&))",
     );
@@ -27,12 +30,12 @@ fn an_exclusion_constraint_holds_when_the_leader_loses_its_locks() {
 /// Pairs of transactions whose locks conflict. If the second commits while the first is open, the first must
 /// fail. Each pair runs twice: the first commits the moment that the fault ends, or once the nodes have
 /// noticed.
-fn assert_no_two_holders(fault: Fault, pairs: &[(&str, &str)]) {
+fn assert_no_two_holders(site: Site, fault: Fault, pairs: &[(&str, &str)]) {
     let runs: Vec<_> = pairs.iter().chain(pairs).enumerate().collect();
     let tables = "CREATE TABLE t# (id int PRIMARY KEY, n int); INSERT INTO t# VALUES (1, 0);
                   CREATE TABLE log# (id int PRIMARY KEY);";
     let setup: String = (0..runs.len()).map(|run| numbered(tables, run)).collect();
-    let mut cluster = Cluster::start(&setup);
+    let mut cluster = Cluster::start(site, &setup);
     let (mut early, mut seconds) = (Vec::new(), Vec::new());
     for &(run, (first, second)) in &runs {
         early.push(cluster.open(&numbered(&format!("BEGIN; {first}"), run)));
@@ -45,7 +48,7 @@ fn assert_no_two_holders(fault: Fault, pairs: &[(&str, &str)]) {
         // Long enough for both sides to stop asking each other.
         let mut observer = cluster.session(B);
         observer.until("SELECT count(*) FROM shanghai.nodes WHERE state = 'dead'", "1");
-        std::thread::sleep(Duration::from_secs(2));
+        sleep(Duration::from_secs(2));
     }
     let commit = |mut first: Session| Pending::spawn(move || first.finish("COMMIT"));
     cluster.reconnect();
@@ -75,14 +78,14 @@ const TABLE_LOCKS: [(&str, &str); 7] = [
     ("SELECT count(*) FROM t#; INSERT INTO log# VALUES (1)", "LOCK t#; UPDATE t# SET n = 1"),
 ];
 
-#[test]
-fn conflicting_table_locks_do_not_both_commit_after_an_isolation() {
-    assert_no_two_holders(Fault::Isolation, &TABLE_LOCKS);
+#[apply(simulated_cluster!)]
+fn conflicting_table_locks_do_not_both_commit_after_an_isolation(site: Site) {
+    assert_no_two_holders(site, Fault::Isolation, &TABLE_LOCKS);
 }
 
-#[test]
-fn conflicting_table_locks_do_not_both_commit_after_a_cut() {
-    assert_no_two_holders(Fault::Cut, &TABLE_LOCKS);
+#[apply(simulated_cluster!)]
+fn conflicting_table_locks_do_not_both_commit_after_a_cut(site: Site) {
+    assert_no_two_holders(site, Fault::Cut, &TABLE_LOCKS);
 }
 
 const ROW_LOCKS: [(&str, &str); 6] = [
@@ -94,12 +97,12 @@ const ROW_LOCKS: [(&str, &str); 6] = [
     ("SELECT * FROM t# FOR UPDATE; NOTIFY done", "UPDATE t# SET n = 1"),
 ];
 
-#[test]
-fn a_commit_fails_if_a_pause_has_cost_it_a_row_lock() {
-    assert_no_two_holders(Fault::Pause, &ROW_LOCKS);
+#[apply(simulated_cluster!)]
+fn a_commit_fails_if_a_pause_has_cost_it_a_row_lock(site: Site) {
+    assert_no_two_holders(site, Fault::Pause, &ROW_LOCKS);
 }
 
-#[test]
-fn a_commit_fails_if_a_lost_leader_has_cost_it_a_row_lock() {
-    assert_no_two_holders(Fault::LostLeader, &ROW_LOCKS);
+#[apply(simulated_cluster!)]
+fn a_commit_fails_if_a_lost_leader_has_cost_it_a_row_lock(site: Site) {
+    assert_no_two_holders(site, Fault::LostLeader, &ROW_LOCKS);
 }

@@ -1,9 +1,8 @@
 //! Three nodes with leaders in known places, and the faults that the tests inject.
 
-use super::session::{Answer, Pending, Session, await_progress};
-use crate::binary;
+use simulator::script::{Cut, Node, Pending, Site, await_progress};
 use std::time::Duration;
-use testkit::{Link, Network, NodeProcess, overtime};
+use testkit::session::{Answer, Session};
 
 /// The node of the open transaction.
 pub const A: usize = 0;
@@ -19,15 +18,16 @@ pub enum Fault {
     Cut,
     /// A reaches no other node.
     Isolation,
-    /// A is stopped by SIGSTOP.
+    /// A is stopped, as by SIGSTOP.
     Pause,
     /// C is killed. It stays down until [`Cluster::restart_leader`].
     LostLeader,
 }
 
 pub struct Cluster {
-    nodes: Vec<NodeProcess>,
-    pub network: Network,
+    site: Site,
+    nodes: [&'static Node; 3],
+    cuts: Vec<Cut>,
 }
 
 /// How a transaction on B ended that began during a fault.
@@ -47,60 +47,31 @@ impl Fault {
 
 impl Cluster {
     /// Runs `setup` on C, and returns when every node has seen it.
-    pub fn start(setup: &str) -> Self {
-        let network = Network::new(3);
-        // On a busy machine, the health probes would move the leaders.
-        let flags = |node| {
-            vec![
-                format!("--locality=node={node}"),
-                "--set=probe_stalled_share_max=1".into(),
-                "--set=probe_log_delay_max=1min".into(),
-            ]
-        };
-        let nodes = NodeProcess::cluster_on_with(&network, binary(), flags);
-        let cluster = Self { nodes, network };
+    pub fn start(site: Site, setup: &str) -> Self {
+        let nodes = site.add(["node=0", "node=1", "node=2"]);
+        let cluster = Self { site, nodes, cuts: Vec::new() };
         let mut session = cluster.session(C);
-        session.until("SELECT bool_and(cardinality(voters) = 3) FROM shanghai.ranges", "t");
         // Without a rule, the leadership would follow the workload.
         session.commit(&format!("ALTER DATABASE shanghai SET leader_localities = 'node={C}'"));
-        cluster.lead("database = 'shanghai'", C);
-        cluster.place_oracle(C);
+        cluster.place_leaders();
         session.commit("CREATE TABLE ping (id int PRIMARY KEY)");
         session.commit(setup);
         cluster.await_service();
-        for node in [A, B, C] {
-            cluster
-                .session(node)
-                .until("SELECT count(*) FROM shanghai.nodes WHERE state = 'live'", "3");
-        }
         cluster
     }
 
-    pub fn place_oracle(&self, node: usize) {
-        self.lead("range_id = 1", node);
+    fn place_leaders(&self) {
+        self.site.await_replicas();
+        crate::lead(self.nodes[C], "database = 'shanghai'");
+        self.place_oracle(C);
     }
 
-    fn lead(&self, ranges: &str, node: usize) {
-        let mut session = self.session(node);
-        let id = session.rows("SELECT node_id FROM shanghai.nodes WHERE is_local").concat();
-        let elsewhere = format!(
-            "SELECT range_id FROM shanghai.ranges WHERE {ranges} AND leader_node IS DISTINCT FROM {id}"
-        );
-        let mut left = Vec::new();
-        overtime::blocking_until(|| {
-            left = session.rows(&elsewhere);
-            for range in &left {
-                // A transfer that fails is repeated.
-                let _ = session.ask(&format!("ALTER RANGE {range} TRANSFER LEADER TO {id}"));
-            }
-            left.is_empty()
-        });
-        assert!(left.is_empty(), "node {id} never leads the ranges {left:?}");
+    pub fn place_oracle(&self, node: usize) {
+        crate::lead(self.nodes[node], "range_id = 1");
     }
 
     pub fn session(&self, node: usize) -> Session {
-        let server = self.nodes[node].server();
-        self.network.inside(node, || Session::connect(&server))
+        self.nodes[node].session()
     }
 
     /// A session on A that has run `sql`, which begins a transaction.
@@ -110,37 +81,43 @@ impl Cluster {
         session
     }
 
+    /// In one direction.
+    pub fn cut(&mut self, from: usize, to: usize) {
+        self.cuts.push(self.site.cut(self.nodes[from], self.nodes[to]));
+    }
+
     pub fn inject(&mut self, fault: Fault) {
+        let mut cut_a_from = |others: &[usize]| {
+            for &other in others {
+                self.cut(A, other);
+                self.cut(other, A);
+            }
+        };
         match fault {
             Fault::None => {}
-            Fault::Cut => {
-                self.network.set(A, B, Link::Cut);
-                self.network.set(B, A, Link::Cut);
-            }
-            Fault::Isolation => self.network.around(A, Link::Cut),
+            Fault::Cut => cut_a_from(&[B]),
+            Fault::Isolation => cut_a_from(&[B, C]),
             Fault::Pause => self.nodes[A].pause(),
-            Fault::LostLeader => self.nodes[C].kill9(),
+            Fault::LostLeader => self.nodes[C].kill(),
         }
     }
 
     /// Ends every cut and pause. The nodes take a moment to notice.
-    pub fn reconnect(&self) {
-        self.network.everywhere(Link::Open);
+    pub fn reconnect(&mut self) {
+        self.cuts.clear();
         self.nodes[A].resume();
     }
 
     /// Reconnects, and returns when A and B serve strong reads.
-    pub fn heal(&self) {
+    pub fn heal(&mut self) {
         self.reconnect();
         self.await_service();
     }
 
-    pub fn restart_leader(&mut self) {
-        let node = &mut self.nodes[C];
-        self.network.inside(C, || {
-            node.start();
-            node.wait_ready();
-        });
+    /// Starts C if it is down, and has it lead again.
+    pub fn restart_leader(&self) {
+        self.nodes[C].start();
+        self.place_leaders();
     }
 
     fn await_service(&self) {
@@ -159,8 +136,11 @@ impl Cluster {
 
     /// Starts each transaction on B, and returns once they have ended or are waiting.
     pub fn rivals(&self, patience: Duration, transactions: &[impl AsRef<str>]) -> Vec<Rival> {
-        let started: Vec<_> =
-            transactions.iter().map(|sql| self.session(B).start(sql.as_ref())).collect();
+        let start = |sql: &str| {
+            let (node, sql) = (self.nodes[B], sql.to_owned());
+            Pending::spawn(move || node.session().retry(&sql))
+        };
+        let started: Vec<_> = transactions.iter().map(|sql| start(sql.as_ref())).collect();
         await_progress(started.len(), patience, || {
             started.iter().filter(|answer| answer.has_ended()).count()
         });

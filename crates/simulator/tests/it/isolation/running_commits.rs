@@ -7,9 +7,10 @@
 
 use super::cluster::{A, B, C, Cluster, Fault, Rival};
 use super::numbered;
-use super::session::{Answer, Pending};
+use simulator::script::{Pending, Site, apply, sleep, until};
+use simulator::simulated_cluster;
 use std::time::Duration;
-use testkit::{Link, overtime};
+use testkit::session::Answer;
 
 /// The lock of the first transaction and that of the second. `#` stands for the pair's number.
 const LOCKS: [(&str, &str); 7] = [
@@ -36,30 +37,31 @@ const DEFERRED_TRIGGER: &str = "
 /// An advisory lock can be granted again only after its lease and the leader's grace period.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-#[test]
-fn locks_that_lapse_in_a_deferred_trigger_during_a_pause_fail_the_commit() {
-    lapse_in_deferred_trigger(Fault::Pause);
+#[apply(simulated_cluster!)]
+fn locks_that_lapse_in_a_deferred_trigger_during_a_pause_fail_the_commit(site: Site) {
+    lapse_in_deferred_trigger(site, Fault::Pause);
 }
 
-#[test]
-fn locks_that_lapse_in_a_deferred_trigger_during_a_cut_fail_the_commit() {
-    lapse_in_deferred_trigger(Fault::Cut);
+#[apply(simulated_cluster!)]
+fn locks_that_lapse_in_a_deferred_trigger_during_a_cut_fail_the_commit(site: Site) {
+    lapse_in_deferred_trigger(site, Fault::Cut);
 }
 
-#[test]
-fn locks_that_a_leader_loses_during_a_deferred_trigger_fail_the_commit() {
-    lapse_in_deferred_trigger(Fault::LostLeader);
+#[apply(simulated_cluster!)]
+fn locks_that_a_leader_loses_during_a_deferred_trigger_fail_the_commit(site: Site) {
+    lapse_in_deferred_trigger(site, Fault::LostLeader);
 }
 
-fn lapse_in_deferred_trigger(fault: Fault) {
+fn lapse_in_deferred_trigger(site: Site, fault: Fault) {
     let tables = for_each_pair(&format!("{} {DEFERRED_TRIGGER}", tables("PRIMARY KEY")));
-    let mut cluster = Cluster::start(&format!("{GATE} {tables}"));
-    let commits = start_commits(&cluster, || {});
+    let mut cluster = Cluster::start(site, &format!("{GATE} {tables}"));
+    let commits = start_commits(&mut cluster, |_| {});
     let committing = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query = 'COMMIT'";
     let mut observer = cluster.session(A);
-    overtime::blocking_until(|| {
+    until(|| {
         let ended = commits.iter().filter(|commit| commit.has_ended()).count();
-        ended + observer.rows(committing).len() >= LOCKS.len()
+        let begun = ended + observer.rows(committing).len();
+        if begun >= LOCKS.len() { Ok(()) } else { Err(format!("{begun} commits have begun")) }
     });
     cluster.inject(fault);
     let rivals = cluster.rivals(PATIENCE, &counters());
@@ -69,22 +71,22 @@ fn lapse_in_deferred_trigger(fault: Fault) {
 }
 
 /// The log has no key, so the writer holds no row lock at the leader that could expire.
-#[test]
-fn a_delayed_commit_request_does_not_outlive_its_locks() {
-    delay_commit_requests("");
+#[apply(simulated_cluster!)]
+fn a_delayed_commit_request_does_not_outlive_its_locks(site: Site) {
+    delay_commit_requests(site, "");
 }
 
-#[test]
-fn a_delayed_commit_request_with_row_locks_does_not_outlive_its_other_locks() {
-    delay_commit_requests("PRIMARY KEY");
+#[apply(simulated_cluster!)]
+fn a_delayed_commit_request_with_row_locks_does_not_outlive_its_other_locks(site: Site) {
+    delay_commit_requests(site, "PRIMARY KEY");
 }
 
 /// A gets its commit timestamp from B. Its request to C is lost, and TCP repeats it after the heal.
-fn delay_commit_requests(key: &str) {
-    let mut cluster = Cluster::start(&for_each_pair(&tables(key)));
+fn delay_commit_requests(site: Site, key: &str) {
+    let mut cluster = Cluster::start(site, &for_each_pair(&tables(key)));
     cluster.place_oracle(B);
-    let commits = start_commits(&cluster, || cluster.network.set(A, C, Link::Cut));
-    std::thread::sleep(Duration::from_millis(300));
+    let commits = start_commits(&mut cluster, |cluster| cluster.cut(A, C));
+    sleep(Duration::from_millis(300));
     cluster.inject(Fault::Cut);
     // The coordinator gives up on its request after ten seconds.
     let rivals = cluster.rivals(Duration::from_secs(3), &counters());
@@ -104,14 +106,17 @@ fn for_each_pair(sql: &str) -> String {
 }
 
 /// Opens the first transactions, calls `before_commit`, and sends their COMMITs.
-fn start_commits(cluster: &Cluster, before_commit: impl FnOnce()) -> Vec<Pending<Answer>> {
+fn start_commits(
+    cluster: &mut Cluster,
+    before_commit: impl FnOnce(&mut Cluster),
+) -> Vec<Pending<Answer>> {
     let open = |(pair, (lock, _))| {
         cluster.open(&numbered(&format!("BEGIN; {lock}; INSERT INTO log# VALUES (1)"), pair))
     };
     // The advisory locks come first: they wait after the oracle has moved.
     let mut sessions: Vec<_> = LOCKS.into_iter().enumerate().rev().map(open).collect();
     sessions.reverse();
-    before_commit();
+    before_commit(cluster);
     sessions.into_iter().map(|mut session| Pending::spawn(move || session.ask("COMMIT"))).collect()
 }
 

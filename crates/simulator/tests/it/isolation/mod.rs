@@ -1,4 +1,4 @@
-//! Snapshots, schema changes and locks on three real nodes, while the messages about them are lost.
+//! Snapshots, schema changes and locks on three nodes, while the messages about them are lost.
 //!
 //! ```text
 //!  node A: the open transaction ───╳─── node B: the session that acts meanwhile
@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The tests state promises, not mechanisms. Where two transactions conflict, either one may wait for the
-//! other or fail with an error that asks for a retry. Timers only decide when a fault ends: a slow machine
-//! changes which of the correct outcomes occurs.
+//! other or fail with an error that asks for a retry. Timers only decide when a fault ends, and so which
+//! of the correct outcomes occurs.
 
 mod advisory_locks;
 mod cluster;
@@ -16,7 +16,6 @@ mod matrix;
 mod missed_changes;
 mod running_commits;
 mod sequences;
-pub mod session;
 mod snapshots;
 
 /// Gives the tables of one of several schedules names of their own: `t#` becomes `t3`.

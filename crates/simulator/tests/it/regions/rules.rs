@@ -1,25 +1,24 @@
 //! Rows near their users: the recipe of docs/guides/regions.md, and read-mostly tables.
 
 use super::{A, B, C, Regions, assert_round_trips};
-use crate::consistency::{ask, until};
-use crate::placement::until_ranges;
-use crate::{file, node};
+use simulator::script::{Site, apply};
+use simulator::simulated_cluster;
 
 /// The SQL block under "A table partitioned by region".
 fn recipe() -> String {
-    let page = std::fs::read_to_string(file("docs/guides/regions.md")).unwrap();
+    let page = include_str!("../../../../../docs/guides/regions.md");
     let (_, section) = page.split_once("## A table partitioned by region").unwrap();
     section.split("```").nth(1).unwrap().trim_start_matches("sql").to_owned()
 }
 
-#[test]
-fn a_region_writes_its_own_partition_without_asking_another_leader() {
-    let regions = Regions::start(&recipe());
-    let server = regions.0[A].server();
-    for (table, node) in [("orders_b_old", 2), ("orders_b_new", 2), ("orders_c", 3)] {
-        until_ranges(&server, table, &format!("leader_node = {node}"));
-    }
+#[apply(simulated_cluster!)]
+fn a_region_writes_its_own_partition_without_asking_another_leader(site: Site) {
+    let regions = Regions::start(site, &recipe());
     let (mut home, mut regional) = (regions.session(A), regions.session(B));
+    for (table, node) in [("orders_b_old", 2), ("orders_b_new", 2), ("orders_c", 3)] {
+        let led = format!("SELECT bool_and(leader_node = {node}) FROM shanghai.ranges");
+        home.until(&format!("{led} WHERE table_name = '{table}'"), "t");
+    }
     home.commit("INSERT INTO products SELECT generate_series(0, 2000), 'a product'");
     let order = "INSERT INTO orders (region, id, product) VALUES ('b', $n, $n)";
     assert_round_trips(&mut regional, &[order], [2, 1]);
@@ -46,12 +45,12 @@ fn a_region_writes_its_own_partition_without_asking_another_leader() {
 
     home.commit("ALTER SYSTEM SET leader_localities = 'region=c'");
     let oracle = "SELECT leader_node FROM shanghai.ranges WHERE range_id = 1";
-    until("the oracle follows the cluster's rule", &server, oracle, |node| node == "3");
+    home.until(oracle, "3");
 }
 
-#[test]
-fn options_that_cannot_hold_are_refused() {
-    let node = node();
+#[apply(simulated_cluster!)]
+fn options_that_cannot_hold_are_refused(site: Site) {
+    let mut session = site.add([""])[0].session();
     for (sql, sqlstate) in [
         ("CREATE TABLE t (a int) WITH (read_mostly = sometimes)", "22023"),
         ("CREATE TEMP TABLE t (a int) WITH (read_mostly = on)", "0A000"),
@@ -65,7 +64,6 @@ fn options_that_cannot_hold_are_refused() {
         ("SET leader_localities = 'region=eu'", "55P02"),
         ("SET locking = 'sometimes'", "22023"),
     ] {
-        let error = ask(&node.server(), sql).0.unwrap_err();
-        assert!(error.contains(sqlstate), "{sql}: {error}");
+        session.fails(sql, sqlstate);
     }
 }

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Afterwards each node inserts some rows. Then the new constraints must hold, each index must equal its
-//! table, and [`judge`] must find a serial order. The cases of a batch share one cluster and one fault, and
-//! each has a schema of its own.
+//! table, and [`judge`] must find a serial order. It does so after the simulation, since PostgreSQL runs in real time.
+//! The cases of a batch share one fault, and each has a schema of its own.
 //!
 //! The soak runs all cases, and `make test` one batch for each fault. `SHANGHAI_SEED` chooses that batch and the
 //! isolation levels. `SHANGHAI_CASE` runs all cases whose name matches, such as `check/*/Writer`.
@@ -18,17 +18,17 @@ mod changes;
 mod judge;
 
 use super::cluster::{A, B, C, Cluster, Fault};
-use super::session::{Pending, Session, await_progress};
 use crate::soak;
 use case::{Case, LEVELS, Outcome, ROLES, Role};
 use changes::{Change, DIRECT, INDIRECT};
 use judge::{Reference, Run};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, RwLock};
-use std::time::Instant;
+use simulator::script::{self, Pending, await_progress, seed, sleep};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 use testkit::overtime;
 use testkit::random::Random;
+use testkit::session::Session;
 
 const BATCH_CASES: usize = 40;
 /// Of each test in `make test`.
@@ -62,7 +62,7 @@ fn changes_are_isolated_after_a_lost_leader() {
 #[test]
 fn changes_exclude_writers_of_the_tables_that_they_do_not_name() {
     let cases = choose(INDIRECT, &[Role::Writer], &mut Random::new(seed()));
-    run_batches(Fault::Cut, Closing::AfterFault, &cases);
+    run_batches(Fault::Cut, Closing::AfterFault, cases);
 }
 
 /// When the first transaction goes on.
@@ -81,11 +81,7 @@ fn cross(fault: Fault, closing: Closing, stream: u64) {
     if !soak() && pattern().is_none() {
         cases.truncate(SAMPLE_CASES);
     }
-    run_batches(fault, closing, &cases);
-}
-
-fn seed() -> u64 {
-    std::env::var("SHANGHAI_SEED").map_or(1, |seed| seed.parse().expect("a number"))
+    run_batches(fault, closing, cases);
 }
 
 fn pattern() -> Option<String> {
@@ -117,34 +113,47 @@ fn choose(changes: &'static [Change], roles: &[Role], random: &mut Random) -> Ve
     cases
 }
 
-fn run_batches(fault: Fault, closing: Closing, cases: &[Case]) {
+fn run_batches(fault: Fault, closing: Closing, cases: Vec<Case>) {
     assert!(!cases.is_empty(), "SHANGHAI_CASE matches no case");
     let thread = std::thread::current();
     let test = thread.name().and_then(|name| name.rsplit("::").next()).unwrap_or_default();
-    let mut failed = Vec::new();
-    for batch in cases.chunks(BATCH_CASES) {
-        for (case, verdict) in batch.iter().zip(run_batch(fault, closing, batch)) {
-            if let Err(report) = verdict {
-                println!("\nFAILED {}\n{report}", case.name());
-                println!("setup: {}", case.setup());
-                println!("first: {:?}, then {:?}", case.opening(), case.closing());
-                println!("second: {:?}", case.second());
-                println!("alone: SHANGHAI_CASE={} make check T={test}", case.name());
-                failed.push(case.name());
-            }
+    let played = cases.clone();
+    let observations = script::run(move |site| {
+        let mut cluster = Cluster::start(site, &format!("CREATE ROLE {}", case::OWNER));
+        cluster.session(C).commit("ALTER SYSTEM SET privileges = 'enforced'");
+        for node in [A, B, C] {
+            cluster.session(node).until("SHOW privileges", "enforced");
+        }
+        let mut observations = Vec::new();
+        for (number, batch) in played.chunks(BATCH_CASES).enumerate() {
+            observations.extend(run_batch(&mut cluster, fault, closing, number, batch));
+        }
+        observations
+    });
+    let (mut reference, mut failed) = (Reference::start(), Vec::new());
+    for (case, observed) in cases.iter().zip(observations) {
+        let Observed { run, overtook, problem } = observed;
+        if let Some(problem) = problem.or_else(|| reference.explain(case, &run, overtook).err()) {
+            println!("\nFAILED {}\n{problem}", case.name());
+            println!("the first got {:?}\nthe second got {:?}", run.first, run.second);
+            println!("setup: {}", case.setup());
+            println!("first: {:?}, then {:?}", case.opening(), case.closing());
+            println!("second: {:?}", case.second());
+            println!("alone: SHANGHAI_CASE={} make check T={test}", case.name());
+            failed.push(case.name());
         }
     }
     assert!(failed.is_empty(), "{} of {} cases failed: {failed:#?}", failed.len(), cases.len());
 }
 
-/// How far the cases of a batch are. They wait at a lock while the test holds it for writing.
+/// How far the cases of a batch are.
 #[derive(Default)]
 struct Phases {
-    opened: AtomicUsize,
-    fault_begins: RwLock<()>,
-    seconds_ended: AtomicUsize,
-    firsts_go_on: RwLock<()>,
-    firsts_ended: AtomicUsize,
+    opened: Cell<usize>,
+    has_fault_begun: Cell<bool>,
+    seconds_ended: Cell<usize>,
+    may_firsts_close: Cell<bool>,
+    firsts_ended: Cell<usize>,
 }
 
 struct Played {
@@ -154,35 +163,30 @@ struct Played {
     overtook: bool,
 }
 
-fn run_batch(fault: Fault, closing: Closing, cases: &[Case]) -> Vec<Result<(), String>> {
-    let mut cluster = Cluster::start(&format!("CREATE ROLE {}", case::OWNER));
+struct Observed {
+    run: Run,
+    overtook: bool,
+    /// What is wrong whatever PostgreSQL does.
+    problem: Option<String>,
+}
+
+fn run_batch(
+    cluster: &mut Cluster,
+    fault: Fault,
+    closing: Closing,
+    number: usize,
+    cases: &[Case],
+) -> Vec<Observed> {
     let mut admin = cluster.session(C);
-    admin.commit("ALTER SYSTEM SET privileges = 'enforced'");
-    let schemas: Vec<String> = (0..cases.len()).map(|number| format!("case{number}")).collect();
+    let schemas: Vec<String> = (0..cases.len()).map(|at| format!("case{number}_{at}")).collect();
     for (case, schema) in cases.iter().zip(&schemas) {
         case.create(&mut admin, schema);
     }
-    for node in [A, B, C] {
-        cluster.session(node).until("SHOW privileges", "enforced");
-    }
-    let games = play_all(&mut cluster, fault, closing, cases, &schemas);
-    if fault == Fault::LostLeader {
-        cluster.restart_leader();
-    }
-    let mut reference = Reference::start();
+    let games = play_all(cluster, fault, closing, cases, &schemas);
+    cluster.restart_leader();
     let mut sessions = [A, B, C].map(|node| cluster.session(node));
-    let mut verdicts = Vec::new();
-    for ((case, schema), played) in cases.iter().zip(&schemas).zip(games) {
-        let judged = || verdict(case, schema, played?, &mut sessions, &mut reference);
-        verdicts.push(without_panic(judged));
-    }
-    verdicts
-}
-
-/// One case that panics must not hide the others, nor its own name.
-fn without_panic<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|panic| Err(format!("panicked: {:?}", panic.downcast_ref::<String>())))
+    let cases = cases.iter().zip(&schemas).zip(games);
+    cases.map(|((case, schema), played)| observe(case, schema, played, &mut sessions)).collect()
 }
 
 fn play_all(
@@ -191,28 +195,25 @@ fn play_all(
     closing: Closing,
     cases: &[Case],
     schemas: &[String],
-) -> Vec<Result<Played, String>> {
-    let phases = Arc::new(Phases::default());
-    let before_fault = phases.fault_begins.write().expect("a new lock");
-    let before_closing = phases.firsts_go_on.write().expect("a new lock");
+) -> Vec<Played> {
+    let phases = Rc::new(Phases::default());
     let mut games = Vec::new();
     for (&case, schema) in cases.iter().zip(schemas) {
         let mut sessions = [A, B].map(|node| cluster.session(node));
         sessions.iter_mut().for_each(|session| case::enter(session, schema));
         let phases = phases.clone();
-        games.push(Pending::spawn(move || without_panic(|| Ok(play(&case, sessions, &phases)))));
+        games.push(Pending::spawn(move || play(case, sessions, &phases)));
     }
-    let await_all = |count: &AtomicUsize| {
-        await_progress(cases.len(), fault.patience(), || count.load(Ordering::SeqCst));
-    };
+    let await_all =
+        |count: &Cell<usize>| await_progress(cases.len(), fault.patience(), || count.get());
     await_all(&phases.opened);
     cluster.inject(fault);
-    drop(before_fault);
+    phases.has_fault_begun.set(true);
     await_all(&phases.seconds_ended);
     if closing == Closing::AfterFault {
         cluster.heal();
     }
-    drop(before_closing);
+    phases.may_firsts_close.set(true);
     if closing == Closing::DuringFault {
         await_all(&phases.firsts_ended);
         cluster.heal();
@@ -220,26 +221,29 @@ fn play_all(
     games.into_iter().map(Pending::join).collect()
 }
 
-fn play(case: &Case, [mut on_a, mut on_b]: [Session; 2], phases: &Phases) -> Played {
+fn play(case: Case, [mut on_a, mut on_b]: [Session; 2], phases: &Rc<Phases>) -> Played {
+    let await_phase = |has_begun: &Cell<bool>| {
+        while !has_begun.get() {
+            sleep(Duration::from_millis(10));
+        }
+    };
     let mut first = with_retries(&mut on_a, &case.opening());
-    phases.opened.fetch_add(1, Ordering::SeqCst);
-    drop(phases.fault_begins.read());
-    std::thread::scope(|scope| {
-        let second = scope.spawn(|| {
-            let outcome = with_retries(&mut on_b, &case.second());
-            phases.seconds_ended.fetch_add(1, Ordering::SeqCst);
-            outcome
-        });
-        drop(phases.firsts_go_on.read());
-        let closing = case.closing();
-        let (work, commit) = closing.split_at(closing.len() - 1);
-        first.send(&mut on_a, work);
-        let overtook = second.is_finished();
-        first.send(&mut on_a, commit);
-        phases.firsts_ended.fetch_add(1, Ordering::SeqCst);
-        let second = second.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        Played { first, second, overtook }
-    })
+    phases.opened.update(|count| count + 1);
+    await_phase(&phases.has_fault_begun);
+    let shared = phases.clone();
+    let second = Pending::spawn(move || {
+        let outcome = with_retries(&mut on_b, &case.second());
+        shared.seconds_ended.update(|count| count + 1);
+        outcome
+    });
+    await_phase(&phases.may_firsts_close);
+    let closing = case.closing();
+    let (work, commit) = closing.split_at(closing.len() - 1);
+    first.send(&mut on_a, work);
+    let overtook = second.has_ended();
+    first.send(&mut on_a, commit);
+    phases.firsts_ended.update(|count| count + 1);
+    Played { first, second: second.join(), overtook }
 }
 
 fn with_retries(session: &mut Session, statements: &[String]) -> Outcome {
@@ -249,24 +253,18 @@ fn with_retries(session: &mut Session, statements: &[String]) -> Outcome {
         if !outcome.was_aborted() || Instant::now() > deadline {
             return outcome;
         }
-        std::thread::sleep(std::time::Duration::from_millis(200));
+        sleep(Duration::from_millis(200));
     }
 }
 
-fn verdict(
+fn observe(
     case: &Case,
     schema: &str,
     Played { first, second, overtook }: Played,
     sessions: &mut [Session; 3],
-    reference: &mut Reference,
-) -> Result<(), String> {
+) -> Observed {
     let ending = |outcome: &Outcome| outcome.sqlstate().unwrap_or("committed").to_owned();
     println!("{}: {}, {}; overtaken: {overtook}", case.name(), ending(&first), ending(&second));
-    let observed = format!("the first got {first:?}\nthe second got {second:?}");
-    let wrong = |problem: String| format!("{observed}\n{problem}");
-    if second.was_aborted() {
-        return Err(wrong("retries of the second transaction never succeed".into()));
-    }
     let mut state = Vec::new();
     for (node, session) in sessions.iter_mut().enumerate() {
         case::enter(session, schema);
@@ -275,13 +273,20 @@ fn verdict(
     // A is the node that may have missed the change.
     let session = &mut sessions[A];
     state.extend(case::state(session, schema));
-    let changer = if case.role == Role::Changer { &first } else { &second };
+    let run = Run { first, second, state };
+    Observed { problem: check(case, schema, &run, session).err(), run, overtook }
+}
+
+fn check(case: &Case, schema: &str, run: &Run, session: &mut Session) -> Result<(), String> {
+    if run.second.was_aborted() {
+        return Err("retries of the second transaction never succeed".into());
+    }
+    let changer = if case.role == Role::Changer { &run.first } else { &run.second };
     if let Some(sql) = case.violations().filter(|_| changer.failure.is_none()) {
         let rows = session.rows(&sql);
         if !rows.is_empty() {
-            return Err(wrong(format!("a constraint is violated: {sql}: {rows:?}")));
+            return Err(format!("a constraint is violated: {sql}: {rows:?}"));
         }
     }
-    judge::check_indexes(session, schema).map_err(wrong)?;
-    reference.explain(case, &Run { first, second, state }, overtook).map_err(wrong)
+    judge::check_indexes(session, schema)
 }

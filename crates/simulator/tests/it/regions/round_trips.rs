@@ -1,6 +1,8 @@
 //! What statements cost, by where the client and the leaders are.
 
 use super::{A, B, C, Regions, assert_round_trips};
+use simulator::script::{Site, apply};
+use simulator::simulated_cluster;
 
 const SHOP: &str = "CREATE TABLE users (id int PRIMARY KEY, email text UNIQUE, visits int);
     CREATE TABLE orders (id serial PRIMARY KEY, number int UNIQUE, user_id int REFERENCES users);
@@ -17,8 +19,8 @@ const BLOCK: [&str; 5] = ["BEGIN", READ, UPDATE, INSERT, "COMMIT"];
 const SERIALIZABLE: &str =
     "SET default_transaction_isolation = serializable; SET locking = optimistic";
 
-fn shop() -> Regions {
-    let regions = Regions::start(SHOP);
+fn shop(site: Site) -> Regions {
+    let regions = Regions::start(site, SHOP);
     for statement in ["ALTER TABLE users SPLIT APART", "ALTER TABLE orders SPLIT APART", "ANALYZE"]
     {
         regions.session(A).commit(statement);
@@ -26,9 +28,9 @@ fn shop() -> Regions {
     regions
 }
 
-#[test]
-fn statements_wait_for_no_more_round_trips_than_the_manual_says() {
-    let regions = shop();
+#[apply(simulated_cluster!)]
+fn statements_wait_for_no_more_round_trips_than_the_manual_says(site: Site) {
+    let regions = shop(site);
     regions.lead_tables(A);
     let (home, remote) = (&mut regions.session(A), &mut regions.session(C));
     assert_round_trips(home, &[JOIN], [0, 0]);
@@ -55,9 +57,9 @@ fn statements_wait_for_no_more_round_trips_than_the_manual_says() {
     assert!(plan.contains("oracle_trips=1") && !plan.contains("round_trips=0"), "{plan}");
 }
 
-#[test]
-fn a_statement_that_asks_for_no_timestamp_still_sees_every_commit() {
-    let regions = shop();
+#[apply(simulated_cluster!)]
+fn a_statement_that_asks_for_no_timestamp_still_sees_every_commit(site: Site) {
+    let regions = shop(site);
     regions.lead_tables(A);
     let (mut writer, mut reader) = (regions.session(A), regions.session(C));
     assert_round_trips(&mut reader, &["BEGIN", READ, "COMMIT"], [1, 0]);
@@ -78,9 +80,9 @@ fn a_statement_that_asks_for_no_timestamp_still_sees_every_commit() {
     }
 }
 
-#[test]
-fn a_statement_that_begins_again_skips_no_row_and_keeps_no_lock() {
-    let regions = shop();
+#[apply(simulated_cluster!)]
+fn a_statement_that_begins_again_skips_no_row_and_keeps_no_lock(site: Site) {
+    let regions = shop(site);
     regions.session(A).commit("ALTER TABLE users SPLIT AT VALUES (0)");
     regions.lead_tables(A);
     let (mut other, mut session) = (regions.session(A), regions.session(C));

@@ -4,22 +4,21 @@ mod optimistic;
 mod round_trips;
 mod rules;
 
-use crate::consistency::{has_three_replicas, until};
-use crate::isolation::session::Session;
-use crate::placement::cluster;
-use testkit::NodeProcess;
+use simulator::script::{Node, Site, sleep};
+use testkit::session::Session;
 
 const A: usize = 0;
 const B: usize = 1;
 const C: usize = 2;
 
 /// Nodes 1, 2 and 3 are in the regions a, b and c. Node 1 is the oracle.
-struct Regions(Vec<NodeProcess>);
+struct Regions([&'static Node; 3]);
 
 impl Regions {
-    fn start(setup: &str) -> Self {
-        let regions = Self(cluster(&["a", "b", "c"]));
-        has_three_replicas(&regions.0[A].server());
+    fn start(site: Site, setup: &str) -> Self {
+        let regions =
+            Self(["region=a", "region=b", "region=c"].map(|region| site.add([region])[0]));
+        site.await_replicas();
         let mut session = regions.session(A);
         session.commit("ALTER SYSTEM SET leader_localities = 'region=a'");
         session.commit(setup);
@@ -27,7 +26,7 @@ impl Regions {
     }
 
     fn session(&self, node: usize) -> Session {
-        Session::connect(&self.0[node].server())
+        self.0[node].session()
     }
 
     /// Has `node` lead all tables.
@@ -41,7 +40,7 @@ impl Regions {
             node + 1
         );
         for node in &self.0 {
-            until("the leaders follow their rules", &node.server(), &placed, |all| all == "t");
+            node.session().until(&placed, "t");
         }
     }
 }
@@ -75,7 +74,7 @@ fn assert_round_trips(session: &mut Session, statements: &[&str], expected: [u32
             return;
         }
         counts.push(sum);
-        std::thread::sleep(std::time::Duration::from_millis(100));
+        sleep(std::time::Duration::from_millis(100));
     }
     panic!("{statements:?} took {counts:?} round trips, and never {expected:?}");
 }
