@@ -49,6 +49,10 @@ pub fn check_levels(table: &TableDescriptor, catalog: &Catalog) -> Result<()> {
     Ok(())
 }
 
-fn sharing_rows_with(catalog: &Catalog, table: Oid) -> impl Iterator<Item = &Arc<TableDescriptor>> {
+/// The table, its ancestors and its partitions.
+pub fn sharing_rows_with(
+    catalog: &Catalog,
+    table: Oid,
+) -> impl Iterator<Item = &Arc<TableDescriptor>> {
     catalog.ancestors(table).chain(catalog.partition_tree(table))
 }

@@ -4,6 +4,7 @@
 //! tables they keep it if a trigger or a publication could notice; foreign keys are not checked.
 
 use super::publisher::{local_table, name_list};
+use super::refetch::Wanted;
 use super::subscriber;
 use catalog::Oid;
 use catalog::feeds::{SubscribedTable, Subscription};
@@ -26,7 +27,7 @@ pub(super) struct Applier {
     pub session: Session,
     tracker: Tracker,
     pub subscription: Subscription,
-    tables: Vec<SubscribedTable>,
+    pub tables: Vec<SubscribedTable>,
     relations: HashMap<u32, Relation>,
     /// The local table and the position of its copy. `None`: it was published after the last refresh.
     targets: HashMap<u32, Option<(Oid, Lsn)>>,
@@ -34,6 +35,8 @@ pub(super) struct Applier {
     destinations: HashMap<u32, Destination>,
     pending: Vec<(u32, RowChange)>,
     pending_bytes: usize,
+    /// The rows whose updates the open transaction has skipped. It must not commit without them.
+    pub expired: Wanted,
     /// The column of `pg_stat_subscription_stats` for the last error, if that was a conflict.
     pub conflict: Option<&'static str>,
 }
@@ -56,6 +59,7 @@ impl Applier {
             destinations,
             pending,
             pending_bytes: 0,
+            expired: Wanted::default(),
             conflict: None,
         }
     }
@@ -131,9 +135,12 @@ impl Applier {
                 .session
                 .lending(self.destinations[&run[0].0].apply(&changes, &self.tracker))
                 .await;
-            applied.inspect_err(|error| {
+            let expired = applied.inspect_err(|error| {
                 self.conflict = conflict_counter(error, changes[0].operation)
             })?;
+            for row in expired {
+                self.expired.add(row);
+            }
         }
         Ok(())
     }

@@ -1,21 +1,15 @@
 //! Copies tables side by side, from the snapshot of one temporary slot. Each table is one transaction, which also stores the
-//! snapshot's position. After a failure the tables that are left get a new snapshot.
-//!
-//! PostgreSQL reads a table by its newest definition, whatever the snapshot is, and finds a rewritten one empty. So once COPY has
-//! locked a table, its layout at the snapshot is compared with the newest. If they differ, it too gets a new snapshot.
+//! snapshot's position. After a failure the tables that are left get a new snapshot, and so do those that the publisher has altered.
 
 use super::publisher::{PublishedTable, Publisher, name_list};
+use super::snapshot::Snapshot;
 use super::{done_already, lock_own, store, subscriber};
 use bytes::BytesMut;
 use catalog::feeds::{SubscribedTable, Subscription};
-use core_domain::services::Blocker;
-use datum::Lsn;
 use jobs::Run;
 use parking_lot::Mutex;
-use pgstream::{Mode, literal};
 use session::{Server, Session};
 use sql_error::{SqlError, SqlResult, sqlstate};
-use std::collections::HashMap;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -25,10 +19,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 struct Round {
     run: Arc<Run<Server>>,
     subscription: Subscription,
-    position: Lsn,
-    snapshot: String,
-    /// A connection outside the snapshot.
-    observer: tokio::sync::Mutex<Publisher>,
+    snapshot: Snapshot,
     queue: Mutex<Vec<(SubscribedTable, PublishedTable)>>,
     /// Of one table in the job's progress.
     share: f64,
@@ -40,29 +31,10 @@ pub(super) async fn copy_tables(
     subscription: Subscription,
     tables: Vec<SubscribedTable>,
 ) -> SqlResult<()> {
-    // The snapshot lasts while this connection stays idle.
-    run.tracker.blocked_by(Blocker::Publisher);
-    let mut exporter = Publisher::connect(&run.server, &subscription, Mode::Replication).await?;
-    // A slot that is created after the snapshot would begin too late.
-    exporter.confirmed_position(&subscription).await?;
-    let slot = format!("shanghai_{}_copy_{}", subscription.oid, run.server.kv.now().await?.0);
-    let (position, snapshot) =
-        exporter.create_slot(&slot, "TEMPORARY", "SNAPSHOT 'export'").await?;
-    // Only now: the slot has waited for open transactions, which may have added columns.
-    let mut observer = Publisher::connect(&run.server, &subscription, Mode::Sql).await?;
-    let published = observer.tables(&subscription.publications).await?.into_iter();
-    let mut published: HashMap<_, _> =
-        published.map(|own| ((own.schema.clone(), own.name.clone()), own)).collect();
+    let snapshot = Snapshot::export(run, &subscription).await?;
     let (share, mut queue) = (1.0 / tables.len() as f64, Vec::new());
     for table in tables.into_iter().filter(|table| table.copied.is_none()) {
-        let Some(source) = published.remove(&table.source) else {
-            let message = format!(
-                "table \"{}.{}\" is not published any more",
-                table.source.0, table.source.1
-            );
-            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-                .with_hint("Run ALTER SUBSCRIPTION ... REFRESH PUBLICATION."));
-        };
+        let source = snapshot.table(&table.source)?.clone();
         queue.push((table, source));
     }
     run.progress.lock().fraction = 1.0 - share * queue.len() as f64;
@@ -70,9 +42,7 @@ pub(super) async fn copy_tables(
     let round = Arc::new(Round {
         run: run.clone(),
         subscription,
-        position,
         snapshot,
-        observer: observer.into(),
         queue: Mutex::new(queue),
         share,
     });
@@ -115,37 +85,15 @@ impl Round {
         }
     }
 
-    /// A connection in the snapshot.
     async fn connect(&self) -> SqlResult<Publisher> {
-        let mut publisher =
-            Publisher::connect(&self.run.server, &self.subscription, Mode::Sql).await?;
-        let import = format!("SET TRANSACTION SNAPSHOT {}", literal(&self.snapshot));
-        for sql in [
-            "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
-            import.as_str(),
-            "SAVEPOINT unlocked",
-        ] {
-            publisher.client.query(sql).await?;
-        }
-        Ok(publisher)
+        self.snapshot.connect(&self.run.server, &self.subscription).await
     }
 
     /// Starts the table's COPY. False if the table has changed since the snapshot; the connection is then of no more use.
     async fn start(&self, source: &PublishedTable, publisher: &mut Publisher) -> SqlResult<bool> {
         let at_snapshot = publisher.layout(source).await?;
         let started = publisher.client.start_copy(&source.copy_statement()).await;
-        let newest = self.observer.lock().await.layout(source).await?;
-        match started {
-            _ if newest != at_snapshot => Ok(false),
-            // Shanghai refuses the snapshot after other schema changes too.
-            Err(error)
-                if error.sqlstate == sqlstate::FEATURE_NOT_SUPPORTED
-                    && error.message.starts_with("AS OF SYSTEM TIME") =>
-            {
-                Ok(false)
-            }
-            started => Ok(started.map(|()| true)?),
-        }
+        self.snapshot.is_read_valid(source, &at_snapshot, started).await
     }
 
     /// Returns what [`start`](Self::start) does.
@@ -193,7 +141,7 @@ impl Round {
         sql_base::records::put_record(
             &*txn,
             key,
-            &SubscribedTable { copied: Some(self.position), ..table },
+            &SubscribedTable { copied: Some(self.snapshot.position), ..table },
         )?;
         own.activity.error = None;
         store::save(&*txn, &own)?;

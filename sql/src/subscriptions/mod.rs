@@ -5,6 +5,7 @@
 //!
 //! store.rs      the rows of subscriptions             options.rs  WITH (...)
 //! publisher.rs  what is asked of the publisher
+//! snapshot.rs   its tables as of one position         refetch.rs  brings back rows that have expired here
 //! copy.rs       copies tables from one snapshot
 //! stream.rs     gathers the publisher's transactions into batches
 //! apply.rs      their changes in one transaction      sql/executor/src/write/replicated.rs  those of one table
@@ -19,6 +20,8 @@ mod apply;
 mod copy;
 mod options;
 mod publisher;
+mod refetch;
+mod snapshot;
 pub(crate) mod statements;
 mod store;
 mod stream;

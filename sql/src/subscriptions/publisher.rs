@@ -239,8 +239,13 @@ impl Publisher {
 impl PublishedTable {
     /// For the publisher.
     pub fn copy_statement(&self) -> String {
+        format!("COPY ({}) TO STDOUT", self.select("true"))
+    }
+
+    /// For the publisher: the published rows that meet `condition`.
+    pub fn select(&self, condition: &str) -> String {
         format!(
-            "COPY (SELECT {} FROM {} {}.{} WHERE {}) TO STDOUT",
+            "SELECT {} FROM {} {}.{} WHERE ({}) AND ({condition})",
             name_list(self.columns.values()),
             if self.is_partitioned { "" } else { "ONLY" },
             identifier(&self.schema),

@@ -2,11 +2,14 @@
 
 use super::apply::Applier;
 use super::publisher::Publisher;
+use super::refetch::refetch;
+use super::snapshot::Snapshot;
 use super::{Attempts, done_already, is_transient, lock_own, store, subscriber};
 use catalog::feeds::{SubscribedTable, Subscription, SubscriptionActivity};
 use core_domain::services::Blocker;
 use core_domain::time::cluster_micros;
 use datum::Lsn;
+use executor::write::replicated::MISSING_ROW;
 use jobs::Run;
 use pgstream::pgoutput::Message;
 use pgstream::{Feedback, Frame, Mode};
@@ -39,6 +42,14 @@ struct Stream<'a> {
     began: Instant,
     reported: Instant,
     heard: Instant,
+    extension: Option<Extension>,
+}
+
+/// The open batch has met rows that have expired here, and goes on up to the snapshot from which they will be read.
+struct Extension {
+    snapshot: Snapshot,
+    /// `commit` and `batched` of the stream when it met the first, for errors.
+    cause: (Lsn, usize),
 }
 
 pub(super) async fn follow(
@@ -71,6 +82,7 @@ pub(super) async fn follow(
         began: now,
         reported: now,
         heard: now,
+        extension: None,
     };
     loop {
         if let Err(error) = stream.step().await {
@@ -176,6 +188,13 @@ impl Stream<'_> {
             }
             Frame::Data { message, .. } => (message.len(), Message::decode(message)?),
         };
+        if let (Message::Begin { commit, .. }, false) = (&message, self.is_in_transaction)
+            && let Some(end) = self.extension.as_ref().map(|own| own.snapshot.position)
+            && *commit >= end
+        {
+            self.activity.received = self.activity.received.max(end);
+            Box::pin(self.commit_batch()).await?;
+        }
         match (message, self.is_in_transaction) {
             (Message::Begin { commit, .. }, false) if commit >= stop => {
                 self.activity.received = self.activity.received.max(stop)
@@ -212,6 +231,7 @@ impl Stream<'_> {
         Ok(())
     }
 
+    /// Does not commit while the batch lacks expired rows.
     async fn commit_batch(&mut self) -> SqlResult<()> {
         keeping_alive(
             &mut self.publisher,
@@ -219,6 +239,10 @@ impl Stream<'_> {
             self.applier.release(),
         )
         .await?;
+        if !self.applier.expired.is_empty() && !Box::pin(self.restore_expired()).await? {
+            self.began = Instant::now();
+            return Ok(());
+        }
         let Applier { session, subscription, .. } = &mut self.applier;
         let txn = session.begin_replicated().await?;
         let mut own = lock_own(self.run, &*txn, subscription.oid).await?;
@@ -234,23 +258,54 @@ impl Stream<'_> {
         Ok(())
     }
 
+    /// False if the stream has yet to reach the snapshot that has the rows.
+    async fn restore_expired(&mut self) -> SqlResult<bool> {
+        let applied = self.applier.subscription.applied;
+        let extension = match self.extension.take() {
+            Some(extension) => extension,
+            None => {
+                let exporting = Snapshot::export(self.run, &self.applier.subscription);
+                let snapshot = keeping_alive(&mut self.publisher, applied, exporting).await?;
+                Extension { snapshot, cause: (self.commit, self.batched) }
+            }
+        };
+        let end = extension.snapshot.position;
+        let restored = if self.applier.subscription.options.stop_at.is_some_and(|stop| stop < end) {
+            let message = "an updated row has expired here, and the publisher is past stop_lsn";
+            Err(SqlError::new(MISSING_ROW, message))
+        } else if self.activity.received < end {
+            self.extension = Some(extension);
+            return Ok(false);
+        } else {
+            let reading = refetch(self.run, &mut self.applier, &extension.snapshot);
+            keeping_alive(&mut self.publisher, applied, reading).await
+        };
+        if restored.is_err() {
+            (self.commit, self.batched) = extension.cause;
+            self.applier.conflict = Some("confl_update_missing");
+        }
+        restored.map(|()| true)
+    }
+
     /// Names the transaction at fault, or has the next attempt find it.
     fn explain(self, error: SqlError) -> SqlError {
         if self.batched == 0 || is_transient(&error) {
             return error;
         }
-        (self.attempts.singly_until, self.attempts.was_batch) = (self.commit, self.batched > 1);
+        // An extended batch has several transactions even while each is written on its own.
+        let was_batch = self.batched > 1 && self.commit > self.attempts.singly_until;
+        (self.attempts.singly_until, self.attempts.was_batch) = (self.commit, was_batch);
         self.attempts.counters.extend(self.applier.conflict);
         error.add_context(format!("applying the transaction finished at {}", self.commit))
     }
 }
 
 /// The publisher drops a subscriber that is silent for long, and `work` may scan tables or wait for locks.
-async fn keeping_alive(
+async fn keeping_alive<T>(
     publisher: &mut Publisher,
     applied: Lsn,
-    work: impl Future<Output = SqlResult<()>>,
-) -> SqlResult<()> {
+    work: impl Future<Output = SqlResult<T>>,
+) -> SqlResult<T> {
     let mut work = std::pin::pin!(work);
     loop {
         if let Ok(done) = timeout(REPORT_INTERVAL, &mut work).await {

@@ -18,6 +18,7 @@ use pgstream::pgoutput::{Field, Relation, Tuple};
 use plan::CopyFrom;
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult, sqlstate};
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
@@ -34,6 +35,16 @@ pub struct Destination {
     /// The positions of the replica identity among the publisher's columns.
     identity: Vec<usize>,
     is_identity_full: bool,
+    /// Its changes have whole rows, which may be missing, and the caller brings back the rows that depend on them.
+    takes_refetched_rows: bool,
+}
+
+/// A row that has expired here, and whose update was skipped: that lacks a large value, or the rows that depended on it.
+pub struct ExpiredRow {
+    pub table: catalog::Oid,
+    /// The names of a key's columns, and their new values as text.
+    pub columns: Vec<String>,
+    pub values: Vec<String>,
 }
 
 pub struct RowChange {
@@ -60,7 +71,14 @@ impl Destination {
             plan,
             identity,
             is_identity_full: relation.identity == b'f',
+            takes_refetched_rows: false,
         })
+    }
+
+    /// An update then inserts a missing row, and a deletion skips it.
+    #[must_use]
+    pub fn for_refetched_rows(self) -> Self {
+        Self { takes_refetched_rows: true, ..self }
     }
 
     /// Tables with different families have no rows in common.
@@ -77,7 +95,7 @@ impl Destination {
         })
     }
 
-    /// `changes` all have the same operation.
+    /// `changes` all have the same operation. Returns the rows that the caller must read from the publisher.
     ///
     /// # Errors
     /// [`MISSING_ROW`], and those of any write.
@@ -85,12 +103,13 @@ impl Destination {
         &'a self,
         changes: &'a [&'a RowChange],
         tracker: &'a Tracker,
-    ) -> BoxFuture<'a, SqlResult<()>> {
+    ) -> BoxFuture<'a, SqlResult<Vec<ExpiredRow>>> {
         Box::pin(async move {
             // The first of the rest may be an update of a row that has expired.
             let (mut rest, mut revives) = (changes, false);
             // Batches start small after such a row, or each of many would lock all the rest.
             let mut rows_max = usize::MAX;
+            let mut expired = Vec::new();
             while let Some(first) = rest.first() {
                 tracker.begin_step();
                 self.ctx.check_cancel()?;
@@ -106,7 +125,7 @@ impl Destination {
                 }];
                 let done = match operation {
                     TriggerEvent::Insert => self.insert(batch, &mut modifier).await?,
-                    _ => self.change(batch, &mut modifier).await?,
+                    _ => self.change(batch, &mut modifier, &mut expired).await?,
                 };
                 modifier.put_postponed().await?;
                 effects.finish(&self.ctx).await?;
@@ -114,43 +133,47 @@ impl Destination {
                 rows_max = if revives { 1 } else { rows_max.saturating_mul(2) };
                 tokio::task::consume_budget().await;
             }
-            Ok(())
+            Ok(expired)
         })
     }
 
     async fn insert(&self, batch: &[&RowChange], modifier: &mut Modifier<'_>) -> SqlResult<usize> {
         let mut rows = Vec::with_capacity(batch.len());
         for change in batch {
-            if change.new.contains(&Field::Unchanged) {
+            let new = self.new_fields(change);
+            if new.contains(&Field::Unchanged) {
                 return Err(SqlError::new(
                     sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     "the publisher has not sent a large value of a new row",
                 )
                 .with_hint("A table with a row filter needs REPLICA IDENTITY FULL for that."));
             }
-            rows.push(
-                super::project(&self.plan.project, &self.values(&change.new)?, &self.ctx).await?,
-            );
+            rows.push(super::project(&self.plan.project, &self.values(&new)?, &self.ctx).await?);
         }
         modifier.insert(rows).await.map(|_| batch.len())
     }
 
     /// Updates or deletes the first rows of `batch` that are independent of each other. Returns how many: none if the
-    /// first is an update of a row that has expired.
-    async fn change(&self, batch: &[&RowChange], modifier: &mut Modifier<'_>) -> SqlResult<usize> {
+    /// first is an update that must insert its row again.
+    async fn change(
+        &self,
+        batch: &[&RowChange],
+        modifier: &mut Modifier<'_>,
+        expired: &mut Vec<ExpiredRow>,
+    ) -> SqlResult<usize> {
         let is_update = batch[0].operation == TriggerEvent::Update;
         let Some((leaf, keys)) = self.locate(batch).await? else {
-            return self.accept_missing(batch[0]).map(|()| usize::from(!is_update));
+            return self.accept_missing(batch[0], expired).map(|revives| usize::from(!revives));
         };
         // The writer strengthens the lock if a key changes.
         let mode = if is_update { LockMode::NoKeyExclusive } else { LockMode::Exclusive };
         let locked = self.ctx.txn.lock(&keys, mode, self.ctx.wait()).await?;
         let (mut changes, mut count) = (Vec::with_capacity(keys.len()), keys.len());
-        for ((key, locked), change) in keys.into_iter().zip(locked).zip(batch) {
+        for (at, (key, locked)) in keys.into_iter().zip(locked).enumerate() {
+            let change = batch[at];
             let LockedValue::Locked { value: Some(stored), .. } = locked else {
-                self.accept_missing(change)?;
-                if is_update {
-                    count = changes.len();
+                if self.accept_missing(change, expired)? {
+                    count = at;
                     break;
                 }
                 continue;
@@ -175,23 +198,67 @@ impl Destination {
         Ok(count)
     }
 
+    /// Returns whether the change inserts its row again. An update that lacks what went with the row is added to `expired`.
+    ///
     /// # Errors
-    /// [`MISSING_ROW`], unless the row can have expired here, and an update has all that went with it.
-    fn accept_missing(&self, change: &RowChange) -> SqlResult<()> {
+    /// [`MISSING_ROW`], unless the row can have expired here.
+    fn accept_missing(&self, change: &RowChange, expired: &mut Vec<ExpiredRow>) -> SqlResult<bool> {
+        let is_update = change.operation == TriggerEvent::Update;
+        if self.takes_refetched_rows {
+            return Ok(is_update);
+        }
         let (catalog, table) = (&self.ctx.catalog, self.root.table.oid);
         if !expiry_effects::loses_rows_to_expiry(catalog, table)
             || is_planted(PlantedBug::ExpiryStopsSubscription)
         {
             return Err(self.missing(change)?);
         }
-        if change.operation == TriggerEvent::Update
-            && (change.new.contains(&Field::Unchanged)
-                || expiry_effects::has_delete_actions(catalog, table))
-        {
-            let hint = "It may have expired here, and the update cannot bring back its large values or dependent rows.";
-            return Err(self.missing(change)?.with_hint(hint));
+        if !is_update {
+            return Ok(false);
         }
-        Ok(())
+        let new = self.new_fields(change);
+        if !new.contains(&Field::Unchanged) && !expiry_effects::has_delete_actions(catalog, table) {
+            return Ok(true);
+        }
+        let Some(key) = self.unique_key() else {
+            let hint = "It may have expired here. Bringing back its dependent rows needs a published primary key.";
+            return Err(self.missing(change)?.with_hint(hint));
+        };
+        let mut row = ExpiredRow { table, columns: Vec::new(), values: Vec::new() };
+        for at in key {
+            let column = &self.root.table.columns[self.plan.columns[at]];
+            row.columns.push(column.name.clone());
+            row.values.push(match new.get(at) {
+                Some(Field::Text(text)) => datum::binary::text_of(text)?.to_owned(),
+                _ => datum::text::to_string(&self.value(&new, at)?, &column.ty.ty, &self.ctx.types),
+            });
+        }
+        expired.push(row);
+        Ok(false)
+    }
+
+    /// The positions of columns that identify a row among the publisher's.
+    fn unique_key(&self) -> Option<Vec<usize>> {
+        if !self.is_identity_full {
+            return Some(self.identity.clone());
+        }
+        let position = |ordinal: usize| self.plan.columns.iter().position(|own| *own == ordinal);
+        let key: Option<Vec<usize>> =
+            self.root.table.primary_key_ordinals().into_iter().map(position).collect();
+        key.filter(|key| !key.is_empty())
+    }
+
+    /// The old row has the unchanged large values of the replica identity.
+    fn new_fields<'a>(&self, change: &'a RowChange) -> Cow<'a, Tuple> {
+        let mut new = Cow::Borrowed(&change.new);
+        for at in &self.identity {
+            if change.new.get(*at) == Some(&Field::Unchanged)
+                && let Some(old) = change.old.as_ref().and_then(|old| old.get(*at))
+            {
+                new.to_mut()[*at] = old.clone();
+            }
+        }
+        new
     }
 
     /// The keys of one or more of the first rows. `None` if a search has not found the first.
