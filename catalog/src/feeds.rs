@@ -31,6 +31,9 @@ pub struct Slot {
     pub heartbeat: Timestamp,
     pub sent_transactions: u64,
     pub sent_bytes: u64,
+    /// When a streaming consumer was last known to work. `None`: it has had none, or SQL functions read it now. Format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streamed_at: Option<i64>,
 }
 
 /// The session that has claimed a slot.

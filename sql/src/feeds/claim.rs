@@ -4,7 +4,8 @@
 
 use super::{position, slots};
 use catalog::feeds::{Slot, SlotHolder, StreamState};
-use core_domain::{TableId, Timestamp};
+use core_domain::time::cluster_micros;
+use core_domain::{Feature, TableId, Timestamp};
 use datum::Lsn;
 use parking_lot::Mutex;
 use session::{Server, SessionCore};
@@ -19,6 +20,9 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A client may connect again before its last session has released the slot.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A consumer that stays connected for so long works, although it confirms nothing: Debezium does that once a minute. One that
+/// fails at a change disconnects at once.
+const STEADY_AFTER: Duration = Duration::from_secs(10);
 
 pub(crate) struct Claim {
     shared: Arc<Shared>,
@@ -38,6 +42,7 @@ struct Shared {
 pub(crate) struct Progress {
     pub confirmed: Option<Lsn>,
     pub stream: Option<StreamState>,
+    pub stream_began: Option<Instant>,
     pub sent_transactions: u64,
     pub sent_bytes: u64,
     /// The slot is lost, or no longer this claim's.
@@ -190,6 +195,20 @@ impl Claim {
     }
 }
 
+impl Progress {
+    /// The next [`Slot::streamed_at`] of a slot that does not have this progress yet.
+    fn streamed_at(&self, slot: &Slot) -> Option<i64> {
+        let has_advanced = self.confirmed > slot.confirmed;
+        match self.stream_began {
+            Some(began) if has_advanced || began.elapsed() >= STEADY_AFTER => {
+                Some(cluster_micros())
+            }
+            Some(_) => slot.streamed_at.or_else(|| Some(cluster_micros())),
+            None => slot.streamed_at.filter(|_| !has_advanced),
+        }
+    }
+}
+
 impl Shared {
     async fn send_heartbeats(self: Arc<Self>, mut dropped: oneshot::Receiver<()>) {
         while timeout(HEARTBEAT_INTERVAL, &mut dropped).await.is_err() {
@@ -229,6 +248,9 @@ impl Shared {
         };
         let progress = self.progress.lock().clone();
         holder.stream = progress.stream;
+        if self.server.config.cluster_view.cluster_version().allows(Feature::ExtendedChangeLogs) {
+            slot.streamed_at = progress.streamed_at(&slot);
+        }
         (slot.heartbeat, slot.confirmed) =
             (Timestamp(txn.id().0), slot.confirmed.max(progress.confirmed));
         (slot.sent_transactions, slot.sent_bytes) =

@@ -97,6 +97,7 @@ async fn register(
         heartbeat: now,
         sent_transactions: 0,
         sent_bytes: 0,
+        streamed_at: None,
     };
     let claim = Claim::assign(server, core, &mut slot, now);
     records::put_record(&*txn, slots::key(name), &slot)?;

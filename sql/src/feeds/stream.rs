@@ -37,6 +37,7 @@ impl ChangeStream {
     pub(crate) fn new(claim: Arc<Claim>, decoder: Decoder) -> Self {
         let ((sender, decoded), mut decoding) = (mpsc::channel(1), JoinSet::new());
         let state = StreamState { sent: decoder.position, ..StreamState::default() };
+        claim.progress().stream_began = Some(tokio::time::Instant::now());
         decoding.spawn(decode(claim.server().clone(), decoder, sender));
         Self { claim, decoded, state, _decoding: decoding }
     }

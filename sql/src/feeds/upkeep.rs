@@ -21,6 +21,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(2);
+/// An idle slot's position moves only once in a round or two.
+const IDLE_LAG_MAX: Duration = INTERVAL.saturating_mul(3);
 /// A temporary slot is dropped when its holder has been silent for so long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(30);
 const TRIMMED_AT_ONCE: usize = 1000;
@@ -48,6 +50,8 @@ struct Upkeep {
     blocked: HashMap<String, Lsn>,
     /// Where trimming goes on in each log, and when it began at the start.
     trimmed: HashMap<TableId, (core_domain::Key, Instant)>,
+    /// The longest time for which changes have waited for a streaming consumer that has stopped.
+    consumer_stall: Duration,
 }
 
 /// As of a few seconds ago.
@@ -68,7 +72,8 @@ pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
             );
         }
         let feeds = feed_statuses(&server);
-        slots.observe(largest_lag(&feeds, "slot", Some(Blocker::Consumer)));
+        let lag = largest_lag(&feeds, "slot", Some(Blocker::Consumer));
+        slots.observe(lag.map(|lag| Waiting { stalled: upkeep.consumer_stall, ..lag }));
         subscriptions.observe(largest_lag(&feeds, "subscription", None));
     }
 }
@@ -77,13 +82,20 @@ pub(crate) async fn follow(server: Weak<Server>, tracker: Tracker) {
 fn largest_lag(feeds: &[FeedStatus], kind: &str, blocker: Option<Blocker>) -> Option<Waiting> {
     let feeds = feeds.iter().filter(|feed| feed.kind == kind && feed.status != "disabled");
     let age = Duration::from_millis(feeds.filter_map(|feed| feed.lag_ms).max()?);
-    // An idle slot's position moves only once in a round or two.
-    (age > 3 * INTERVAL).then(|| Waiting { age, blocker, ..Waiting::default() })
+    (age > IDLE_LAG_MAX).then(|| Waiting { age, blocker, ..Waiting::default() })
+}
+
+/// How long the slot's changes have waited since its streaming consumer last worked.
+fn consumer_stall(info: &SlotInfo) -> Option<Duration> {
+    let silence = cluster_micros().saturating_sub(info.slot.streamed_at?);
+    let lag = info.lag.filter(|lag| *lag > IDLE_LAG_MAX)?;
+    Some(lag.min(Duration::from_micros(silence.try_into().unwrap_or(0))))
 }
 
 impl Upkeep {
     async fn round(&mut self, server: &Arc<Server>) -> SqlResult<()> {
         let infos = slots::slot_infos(server).await?;
+        self.consumer_stall = infos.iter().filter_map(consumer_stall).max().unwrap_or_default();
         report(server, &infos).await?;
         let nodes = server.config.cluster_view.nodes();
         if nodes

@@ -93,7 +93,10 @@ fn advice(blocker: Option<&Blocker>) -> &'static str {
             "Find the holder in pg_locks, and end its transaction."
         }
         Some(Blocker::Snapshot) => "End the oldest transaction in pg_stat_activity.",
-        Some(Blocker::Hold | Blocker::Consumer) => "Check shanghai.slots and the backups.",
+        Some(Blocker::Hold) => "Check shanghai.slots and the backups.",
+        Some(Blocker::Consumer) => {
+            "Find the slot that lags in shanghai.slots. Read its consumer's log and start it, or drop the slot."
+        }
         Some(Blocker::EarlierWrite | Blocker::UnavailableRange) => "Bring the missing nodes back.",
         Some(Blocker::Publisher) => "Check the publisher, its open transactions and the network.",
         Some(Blocker::FullDisk) => "Free space or enlarge the disk.",

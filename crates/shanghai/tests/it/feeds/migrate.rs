@@ -259,8 +259,11 @@ fn awkward_rows_move_there_and_back() {
     );
     psql(&to, "create table later as select 1 a; delete from later");
     assert_names(&failure(migrate(&from, &nodes, &[])), &["does not follow", "public.later"]);
+    psql(&to, "alter system set health_stall_max = '7s'");
     psql(&to, "alter table json add more int; update json set more = 1");
     assert_names(&failure(migrate(&from, &nodes, &[])), &["the way back has stopped"]);
+    // PostgreSQL connects every five seconds, and fails again.
+    until_health(&nodes[0], "blocked by a slot's consumer");
 
     drop_way_back(&from);
     psql(&to, "create table last as select 1 a; delete from last");

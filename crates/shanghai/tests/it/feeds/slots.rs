@@ -83,12 +83,14 @@ async fn a_slot_has_one_reader_and_a_temporary_one_ends_with_its_session() {
 
 #[test]
 fn a_forgotten_slot_is_lost_after_a_warning_and_an_idle_one_is_not() {
-    let node = node_with(&["slot_lag_max=16s", "gc_retention=1s"]);
+    let node = node_with(&["slot_lag_max=16s", "gc_retention=1s", "health_stall_max=1s"]);
     let (server, idle) = (node.server(), node.server().with_database("postgres"));
     psql(&idle, &create_slot("idle"));
     psql(&server, &create_slot("s"));
     psql(&server, "insert into t values (1); drop table t");
     until_health(&node, "slot_lagging");
+    let health = node.http("/health/cluster").unwrap().1;
+    assert!(!health.contains("blocked by a slot's consumer"), "it has never had one: {health}");
     assert_eq!(kinds(&server, "'p'"), "BRIC");
     assert!(
         node.http("/metrics")
@@ -103,6 +105,28 @@ fn a_forgotten_slot_is_lost_after_a_warning_and_an_idle_one_is_not() {
     );
     refused(&server, "select pg_replication_slot_advance('s', pg_current_wal_lsn())", "55000");
     psql(&server, "select pg_drop_replication_slot('s')");
+}
+
+#[tokio::test]
+async fn a_consumer_that_has_stopped_is_a_stall_until_one_is_back() {
+    let node = node_with(&["health_stall_max=3s"]);
+    let server = node.server();
+    psql(&server, &create_slot("s"));
+    let stream = async || {
+        let mut consumer = connect(&server).await.unwrap();
+        consumer.start_copy(START).await.unwrap();
+        consumer.frame().await.unwrap();
+        consumer
+    };
+    psql(&server, "insert into t values (1)");
+    drop(stream().await);
+    until_health(&node, "blocked by a slot's consumer");
+    // It confirms nothing, so the slot still lags.
+    let _consumer = stream().await;
+    let is_stalled = || node.metric("shanghai_service_stalled{service=\"slots\"}") > 0.0;
+    overtime::blocking_until(|| !is_stalled());
+    assert!(!is_stalled());
+    assert!(node.metric("shanghai_service_waiting_seconds{service=\"slots\"}") > 10.0);
 }
 
 #[tokio::test]
