@@ -337,6 +337,39 @@ fn a_change_follows_the_publications_of_its_own_time() {
 }
 
 #[test]
+fn an_enum_label_is_sent_as_it_was_named_at_the_change() {
+    let schema = "create type mood as enum ('a'); create domain feeling as mood; create type pair as (m mood);
+        create table plain (m mood); create table listed (m mood[]); create table felt (m feeling); create table nested (m pair);
+        create publication p for all tables";
+    compare_streams(schema, &["p"], |server| {
+        let mut writer = session(server);
+        for (table, value) in [("plain", "a"), ("listed", "{a}"), ("felt", "a"), ("nested", "(a)")]
+        {
+            let insert =
+                |label| format!("insert into {table} values ('{}')", value.replace('a', label));
+            let rename = |from, to| format!("alter type mood rename value '{from}' to '{to}'");
+            writer(&format!(
+                "begin; {}; {}; {}; commit",
+                insert("a"),
+                rename("a", "b"),
+                insert("b")
+            ));
+            writer(&format!("begin; {}", insert("b")));
+            // In Shanghai, another session's rename waits for the writer.
+            std::thread::scope(|scope| {
+                let sql = rename("b", "a");
+                let renaming = scope.spawn(move || psql(server, &sql));
+                overtime::blocking_until(|| {
+                    renaming.is_finished()
+                        || ask(server, "select 1 from pg_locks where not granted").unwrap() == "1"
+                });
+                writer("commit");
+            });
+        }
+    });
+}
+
+#[test]
 fn unlogged_tables_are_in_no_publication_of_all_tables_or_of_a_schema() {
     let schema = "create unlogged table u (id serial unique); create table t (id int); create table bare ();
         create table parted (id int) partition by list (id); create unlogged table part partition of parted default;
