@@ -50,8 +50,8 @@ fn a_change_on_either_side_prevents_the_cut_over() {
     let (from, to) = (postgres.server(), nodes[0].server());
     psql(&from, "create table p (id int primary key) partition by range (id); create table old partition of p for values from (0) to (9);
         insert into p values (1); create user boss superuser; create user app password 'a'; create role staff; grant staff to app; create role api");
-    psql(&to, "create role api; alter role api set app.key = 'secret'");
-    success(migrate(&from, &nodes, &[]));
+    psql(&to, "create role api; alter role api set app.key = 'secret'; create role leftover");
+    assert_names(&success(migrate(&from, &nodes, &[])), &["only on Shanghai: the role leftover"]);
     let is_leaked = "select obj_description(oid, 'pg_publication') ~ 'secret' from pg_publication";
     assert_eq!(ask(&from, is_leaked).unwrap(), "f");
     psql(&from, "drop table old; select lo_create(7); drop role boss; create role newcomer; revoke staff from app;
@@ -91,7 +91,7 @@ fn a_change_on_either_side_prevents_the_cut_over() {
     );
     assert_names(
         &success(migrate(&from, &nodes, &["--cut-over", "--allow-differences"])),
-        &["the role boss", "Writes paused"],
+        &["the role boss", "apart from those of tables that only Shanghai has", "Writes paused"],
     );
 }
 
@@ -203,6 +203,19 @@ fn the_subscription_goes_on_when_the_command_ends_during_the_comparison() {
         until(&to, "select max(a) from t", signal);
         until(&from, slots, "1");
     }
+    running.query("rollback").unwrap();
+
+    // As just before a first run enables it, the subscription has its table and has not copied it.
+    let name = ask(&to, "select name from shanghai.subscriptions").unwrap();
+    psql(&to, &format!("alter subscription {name} disable"));
+    psql(&to, "truncate t");
+    for action in ["drop", "add"] {
+        psql(&from, &format!("alter publication {name} {action} table t"));
+        psql(&to, &format!("alter subscription {name} refresh publication"));
+    }
+    psql(&from, "create table unknown ()");
+    assert_names(&failure(migrate(&from, &nodes, &[])), &["public.unknown is new"]);
+    until(&to, "select count(*) from t", "2");
 }
 
 #[test]
