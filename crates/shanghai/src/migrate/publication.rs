@@ -4,16 +4,19 @@
 //! ones out of it, and the event triggers of `guard.sql` withdraw a table that loses its identity. Whatever is not in the list has
 //! missed changes: the next run empties it on Shanghai, publishes it and copies it.
 //!
+//! No trigger can do that for DROP INDEX CONCURRENTLY, which refuses to run after any write of its transaction. So an identity index
+//! that it could drop is replaced beforehand, by REPLICA IDENTITY FULL.
+//!
 //! Each transaction here locks one table, so that none completes a deadlock with the application's.
 
 use super::source::{State, detach, drop_slot, has_slot};
 use super::tables::{
-    IS_MOVED, Table, has_generated_identity, is_published_by, is_subscribed_by, lacks_identity,
-    tables_where,
+    IS_MOVED, Table, droppable_identity, has_generated_identity, is_published_by, is_subscribed_by,
+    lacks_identity, tables_where,
 };
 use super::{Move, say, show_progress};
 use anyhow::{Context, Result, bail, ensure};
-use pgstream::literal;
+use pgstream::{TextRow, identifier, literal};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -26,7 +29,12 @@ impl Move<'_> {
     /// It has no tables yet.
     pub(super) async fn create_publication(&mut self, state: &State) -> Result<()> {
         let name = &self.name;
-        let refuses_updates = format!("{} OR {}", lacks_identity(), has_generated_identity());
+        let refuses_updates = format!(
+            "{} OR {} OR {} IS NOT NULL",
+            lacks_identity(),
+            has_generated_identity(),
+            droppable_identity()
+        );
         let guard = include_str!("guard.sql")
             .replace("{publication}", name)
             .replace("{is_moved}", IS_MOVED)
@@ -81,7 +89,7 @@ impl Move<'_> {
         let count = self.current_state().await?.widened.len();
         if count > widened {
             say(format!(
-                "Tables without a key have REPLICA IDENTITY FULL during the move: {count}."
+                "Tables without a key constraint have REPLICA IDENTITY FULL during the move: {count}."
             ));
         }
         if !has_slot {
@@ -106,12 +114,13 @@ impl Move<'_> {
             self.source
                 .query(&format!("ALTER PUBLICATION {name} SET (publish = 'insert')"))
                 .await?;
-            for (oid, had_nothing) in state.widened {
+            for &(oid, had_nothing) in &state.widened {
                 let is_widened = format!("c.oid = {oid} AND relreplident = 'f'");
                 for table in tables_where(&mut self.source, &is_widened).await? {
                     self.begin_on(&table).await?;
-                    self.set_identity(&table, if had_nothing { "NOTHING" } else { "DEFAULT" })
-                        .await?;
+                    let by_index = self.former_index_identity(&state, oid).await?;
+                    let plain = if had_nothing { "NOTHING" } else { "DEFAULT" };
+                    self.set_identity(&table, by_index.as_deref().unwrap_or(plain)).await?;
                     self.source.query("COMMIT").await?;
                 }
             }
@@ -150,25 +159,58 @@ impl Move<'_> {
 
     async fn publish_table(&mut self, table: &Table) -> Result<()> {
         self.begin_on(table).await?;
-        let facts = format!(
-            "SELECT c.oid, relreplident, {}, {} FROM pg_class c WHERE c.oid = {}::regclass",
-            lacks_identity(),
-            has_generated_identity(),
-            literal(&table.sql())
-        );
-        let facts = self.source.row(&facts).await?;
+        let mut facts = self.identity_facts(table).await?;
+        let oid = facts.parse::<u32>(0)?;
+        // It has gained a generated column since it was widened.
+        if facts.text(1) == "f" && facts.text(3) == "t" {
+            let state = self.current_state().await?;
+            if let Some(identity) = self.former_index_identity(&state, oid).await? {
+                self.set_identity(table, &identity).await?;
+                facts = self.identity_facts(table).await?;
+            }
+        }
         ensure!(facts.text(3) == "f", "{table} needs a replica identity without generated columns");
         let add = format!("ALTER PUBLICATION {} ADD TABLE ONLY {}", self.name, table.sql());
-        if facts.text(2) == "f" {
+        if facts.text(2) == "f" && facts.get(4).is_none() {
             self.source.query(&format!("{add}; COMMIT")).await?;
             return Ok(());
         }
         self.set_identity(table, "FULL").await?;
         self.source.query(&add).await?;
-        let (mut state, oid) = (self.current_state().await?, facts.parse::<u32>(0)?);
+        let mut state = self.current_state().await?;
         state.widened.retain(|(own, _)| *own != oid);
         state.widened.push((oid, facts.text(1) == "n"));
+        state.identity_indexes.remove(&oid);
+        if facts.get(4).is_some() {
+            state.identity_indexes.insert(oid, (facts.parse(4)?, facts.text(5).to_owned()));
+        }
         self.commit_state(&state).await
+    }
+
+    async fn identity_facts(&mut self, table: &Table) -> Result<TextRow> {
+        let facts = format!(
+            "SELECT c.oid, relreplident, {0}, {1}, {2}, (SELECT i.relname FROM pg_class i WHERE i.oid = {2})
+             FROM pg_class c WHERE c.oid = {3}::regclass",
+            lacks_identity(),
+            has_generated_identity(),
+            droppable_identity(),
+            literal(&table.sql())
+        );
+        Ok(self.source.row(&facts).await?)
+    }
+
+    /// The USING INDEX that a widened table had, if that index can still be its identity.
+    async fn former_index_identity(&mut self, state: &State, table: u32) -> Result<Option<String>> {
+        let Some((index, name)) = state.identity_indexes.get(&table) else { return Ok(None) };
+        let suitable = format!(
+            "SELECT relname FROM pg_index JOIN pg_class i ON i.oid = indexrelid WHERE indrelid = {table} AND (i.oid = {index} OR relname = {})
+             AND indisunique AND indimmediate AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+             AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = indrelid AND attnum = ANY (indkey[0:indnkeyatts - 1]) AND NOT attnotnull)
+             ORDER BY i.oid <> {index}",
+            literal(name)
+        );
+        let found = self.source.row(&suitable).await?;
+        Ok(found.get(0).map(|name| format!("USING INDEX {}", identifier(name))))
     }
 
     /// Begins a transaction that keeps the table's definition as it is. Reads and writes do not wait for this lock, and autovacuum

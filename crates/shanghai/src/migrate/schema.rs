@@ -74,10 +74,13 @@ impl Move<'_> {
         }
         let (name, connection) = (&self.name, self.connection_for_nodes()?);
         self.target.query(&format!("CREATE SUBSCRIPTION {name} CONNECTION {connection} PUBLICATION {name} WITH (connect = false)")).await?;
-        let widened = self.state().await?.map(|earlier| earlier.widened).unwrap_or_default();
+        let earlier = self.state().await?;
+        let (widened, identity_indexes) =
+            earlier.map(|own| (own.widened, own.identity_indexes)).unwrap_or_default();
         self.create_publication(&State {
             stage: Stage::Following,
             widened,
+            identity_indexes,
             accepted,
             has_skipped: !missing.is_empty(),
             salts,

@@ -5,7 +5,7 @@ use super::{Move, say};
 use anyhow::{Context, Result, ensure};
 use pgstream::{Client, literal};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The schema of the function that refuses writes.
@@ -18,6 +18,9 @@ pub(super) struct State {
     pub stage: Stage,
     /// The tables that were given REPLICA IDENTITY FULL, each with whether it had NOTHING.
     pub widened: Vec<(u32, bool)>,
+    /// For those of them that had USING INDEX, the index's OID and name. A rename changes one, and a rebuild the other.
+    #[serde(default)]
+    pub identity_indexes: BTreeMap<u32, (u32, String)>,
     /// The differences between the two sides that the move began with.
     #[serde(default)]
     pub accepted: BTreeSet<String>,

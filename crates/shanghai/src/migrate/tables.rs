@@ -64,6 +64,15 @@ pub(super) fn lacks_identity() -> String {
     format!("relreplident <> 'f' AND NOT EXISTS (SELECT FROM {IDENTITY_INDEX})")
 }
 
+/// The OID of the table's identity index, if DROP INDEX CONCURRENTLY could remove it, and REPLICA IDENTITY FULL would work instead.
+pub(super) fn droppable_identity() -> String {
+    format!(
+        "(SELECT indexrelid FROM {IDENTITY_INDEX}
+         AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u'))
+         AND NOT EXISTS (SELECT FROM {COLUMNS} AND attgenerated <> '' AND current_setting('server_version_num')::int >= 180000))"
+    )
+}
+
 /// Generated columns are not sent. Under REPLICA IDENTITY FULL only PostgreSQL 18 minds that.
 pub(super) fn has_generated_identity() -> String {
     format!(

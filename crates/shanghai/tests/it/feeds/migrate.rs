@@ -186,6 +186,44 @@ fn no_statement_on_the_source_fails_because_of_the_publication() {
 }
 
 #[test]
+fn updates_go_on_while_an_identity_index_is_dropped_concurrently() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    let each = |tables: &[&str], sql: &str| {
+        Vec::from_iter(tables.iter().map(|own| sql.replace("$t", own))).join(";")
+    };
+    let (all, by_index) =
+        (["early", "late", "kept", "grown"], "alter table $t replica identity using index $t_id");
+    let table = "create table $t (id int not null, n int); create unique index $t_id on $t (id); insert into $t values (1, 1)";
+    psql(&from, &each(&all, table));
+    psql(&from, &each(&["early", "kept", "grown"], by_index));
+    success(migrate(&from, &nodes, &[]));
+    for side in [&to, &from] {
+        psql(side, &each(&["late"], by_index));
+        psql(side, "alter index kept_id rename to renamed");
+        psql(side, "alter table grown add g int generated always as (n) stored");
+    }
+    let mut application = session(&from);
+    for table in ["early", "late"] {
+        // The statement has invalidated the index when it waits for this transaction.
+        application.query(&format!("begin; table {table}")).unwrap();
+        let drop_index = format!("drop index concurrently {table}_id");
+        std::thread::scope(|scope| {
+            scope.spawn(|| psql(&from, &drop_index));
+            until(&from, "select count(*) from pg_index where not indisvalid", "1");
+            let updated = ask(&from, &each(&all, "update $t set n = n + 1"));
+            application.query("commit").unwrap();
+            updated.unwrap();
+        });
+        psql(&to, &drop_index);
+    }
+    success(migrate(&from, &nodes, &["--cut-over"]));
+    assert_eq!(ask(&to, &each(&all, "select n from $t")).unwrap(), "3\n3\n3\n3");
+    let identities = "select relname, relreplident from pg_class where relkind = 'r' and oid > 16384 and relreplident <> 'd' order by 1";
+    assert_eq!(ask(&from, identities).unwrap(), "grown|i\nkept|i");
+}
+
+#[test]
 fn the_subscription_goes_on_when_the_command_ends_during_the_comparison() {
     let (postgres, nodes) = (Postgres::start(), [crate::node()]);
     let (from, to) = (postgres.server(), nodes[0].server());
