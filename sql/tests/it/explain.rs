@@ -236,3 +236,20 @@ async fn deep_plans_are_explained_in_linear_space() {
         assert!(got.lines().all(|line| line.len() < 1000));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subquery_tests_the_constant_conditions_on_a_system_table_once() {
+    let mut c = with_tables().await;
+    // As pg_dump asks for each function.
+    let query = |bound: &str| {
+        format!(
+            "select sum((select count(*) from pg_cast where casttarget > {bound} and castsource > id::oid)) from t"
+        )
+    };
+    let got = plan(&mut c, COUNTS, &query("1000")).await;
+    let scan = got.lines().find(|line| line.contains("on pg_cast"));
+    assert!(scan.is_some_and(|line| line.ends_with("loops=1)")), "{got}");
+    assert!(got.contains("Filter: (pg_cast_1.casttarget > "), "{got}");
+    let for_each_row = c.run(&query("(1000 + id - id)::oid")).await;
+    assert_eq!(c.run(&query("1000")).await, for_each_row);
+}
