@@ -3,6 +3,8 @@
 use crate::consistency::{ask, has_three_replicas, until};
 use crate::{binary, node};
 use std::io::Write;
+use storage::{Cf, EngineReader, IterOptions, RocksEngine, RocksOptions};
+use testkit::simple_client::BlockingClient;
 use testkit::{NodeProcess, Server, overtime, psql};
 
 const ROWS: usize = 10_000;
@@ -154,4 +156,43 @@ fn a_rewrite_sorts_rows_that_are_not_in_the_order_of_their_new_key() {
     assert_eq!(psql(&server, DIGEST).trim(), WHOLE);
     let by_index = "SET enable_seqscan = off; SELECT sum(id) FROM t WHERE body::int > 0";
     assert_eq!(psql(&server, by_index).trim(), "50005000");
+}
+
+/// Kills the node to count them.
+fn uncommitted_versions(node: &mut NodeProcess) -> usize {
+    node.kill9();
+    let engine =
+        RocksEngine::open(&node.data_dir().join("engine"), &RocksOptions::default()).unwrap();
+    let (mut cursor, mut count) = (engine.iter(Cf::Data, IterOptions::default()), 0);
+    cursor.seek_to_first();
+    while let Some((_, stored)) = cursor.entry() {
+        count += usize::from(storage::hidden::is_hidden(stored));
+        cursor.next();
+    }
+    count
+}
+
+#[test]
+fn a_kill_leaves_nothing_of_an_uncommitted_table_or_index() {
+    let mut node = node();
+    psql(&node.server(), "CREATE TABLE t AS SELECT md5(n::text) FROM generate_series(1, 5000) n");
+    let _sessions = ["CREATE TABLE copy AS TABLE t", "CREATE INDEX ON t (md5)"].map(|sql| {
+        let mut session = BlockingClient::connect(&node.server(), overtime::LIMIT).unwrap();
+        let answer =
+            session.query(&format!("SET transaction_memory = '64kB'; BEGIN; {sql}")).unwrap();
+        assert!(answer.iter().all(|line| !line.starts_with("ERROR")), "{answer:?}");
+        session
+    });
+    // Its commit syncs the earlier writes.
+    psql(&node.server(), "CREATE TABLE later ()");
+    assert!(uncommitted_versions(&mut node) > 5000, "each has spilled");
+    node.start();
+    node.wait_ready();
+    let is_swept = || {
+        node.log().matches("rolling back a large transaction").count() >= 2
+            && node.metric("shanghai_service_waiting_seconds{service=\"abandoned_writes\"}") == 0.0
+    };
+    overtime::blocking_until(is_swept);
+    psql(&node.server(), "DROP TABLE later");
+    assert_eq!(uncommitted_versions(&mut node), 0);
 }
