@@ -3,6 +3,7 @@
 use crate::binary;
 use crate::consistency::has_three_replicas;
 use crate::health::until_status;
+use testkit::browser::Browser;
 use testkit::{NodeProcess, Server, output_of, overtime};
 
 fn start(count: usize) -> Vec<NodeProcess> {
@@ -132,6 +133,11 @@ fn failed_expiry_is_a_stall_until_a_job_succeeds_and_a_slow_job_is_none() {
     );
     until_stalled(&node, "expiry", "error 55000");
     assert!(!node.http("/health/cluster").unwrap().1.contains("secret"));
+    let browser = Browser::start();
+    browser.open(&format!("http://127.0.0.1:{}/", node.http_port));
+    browser.click("nav a[data-page=jobs]");
+    browser.wait_for("main", "error 55000");
+    drop(browser);
     node.kill9();
     node.start();
     node.wait_ready();
