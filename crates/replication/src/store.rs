@@ -324,26 +324,27 @@ impl Store {
         sequence: u32,
         chunk: Bytes,
     ) -> Result<()> {
-        let arrival = room::Arrival { id, staged_bytes: 0, refused: None };
         if sequence == 0
-            && let Some(before) = self.arriving.lock().insert(range, arrival)
+            && let Some(before) = self.arriving.lock().insert(range, room::Arrival::new(id))
             && before.id != id
             && before.refused.is_none()
         {
             snapshot::forget_staged(&**self.engine(), range, before.id)?;
         }
-        if let Some(arrival) = self.arriving.lock().get_mut(&range) {
+        if let Some(arrival) = self.arriving.lock().get_mut(&range).filter(|own| own.id == id) {
             arrival.staged_bytes += chunk.len() as u64;
+            arrival.last_chunk = tokio::time::Instant::now();
+        } else {
+            return Err(ReplicationError::Refused("the snapshot was discarded".into()));
         }
         snapshot::stage_chunk(&**self.engine(), range, id, sequence, chunk)
     }
 
-    /// All parts of snapshot `id` were sent: from now on they are the installation's.
-    pub(crate) fn has_arrived(&self, range: RangeId, id: u64) {
+    /// All parts of snapshot `id` were sent: from now on they are the installation's. False if they are being discarded.
+    pub(crate) fn has_arrived(&self, range: RangeId, id: u64) -> bool {
         let mut arriving = self.arriving.lock();
-        if arriving.get(&range).is_some_and(|arrival| arrival.id == id) {
-            arriving.remove(&range);
-        }
+        arriving.get(&range).is_some_and(|arrival| arrival.id == id)
+            && arriving.remove(&range).is_some()
     }
 
     /// Holds the span of `snapshot` for its range, unless another replica here holds part of it. One whose range was
@@ -706,6 +707,7 @@ async fn keep_logs_short(store: Weak<Store>) {
     loop {
         tick.tick().await;
         let Some(store) = store.upgrade() else { return };
+        store.discard_broken_off_snapshots();
         store.purge_logs().await;
     }
 }

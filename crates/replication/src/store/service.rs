@@ -233,7 +233,9 @@ async fn install(
     staged: StagedSnapshot,
 ) -> Reply {
     let (range, id) = (replica.range(), staged.id);
-    store.has_arrived(range, id);
+    if !store.has_arrived(range, id) && staged.chunks > 0 {
+        return Reply::Failed("the snapshot was discarded".into());
+    }
     let reply = match refuse(store, &staged).await {
         Some(reason) => Reply::Failed(reason),
         None => {

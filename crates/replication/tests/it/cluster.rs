@@ -9,7 +9,7 @@ use futures::FutureExt;
 use replication::{Applied, Command, EngineOp, Leadership, ReplicationError, Tuning};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{Cf, CrashEngine};
+use storage::{Cf, CrashEngine, EngineReader, IterOptions};
 use virtual_time::{apply, simulated};
 
 #[apply(simulated!)]
@@ -35,6 +35,36 @@ async fn a_range_outlives_its_leader_and_the_old_one_catches_up_by_snapshot() {
     put(&leader, "last", "v").await.unwrap();
     eventually("it follows the log again", || get(&*cluster.engines[&first], "last").is_some())
         .await;
+}
+
+fn has_staged_chunks(engine: &dyn EngineReader) -> bool {
+    let (lower, upper) = (Some(b"staging/".to_vec()), Some(b"staging0".to_vec()));
+    let mut iter = engine.iter(Cf::Local, IterOptions { lower, upper, ..IterOptions::default() });
+    iter.seek_to_first();
+    iter.valid()
+}
+
+#[apply(simulated!)]
+async fn a_nearly_full_disk_discards_a_snapshot_that_has_broken_off() {
+    let snapshot_bytes_per_second = 1_000_000_u64.into();
+    let tuning = Tuning { log_entries_max: 40, snapshot_bytes_per_second, ..tuning() };
+    let mut cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning).await;
+    cluster.kill(3, 7).await;
+    for n in 0..100 {
+        cluster.put(RANGE, &format!("row/{n}"), &"v".repeat(25_000)).await;
+    }
+    let (leader, _) = cluster.leader(RANGE).await;
+    eventually("purged logs", || cluster.engines[&leader].get_entry(RANGE, 20).is_none()).await;
+    cluster.restart(3).await;
+    let receiver = &*cluster.engines[&3];
+    eventually("the first chunk", || has_staged_chunks(receiver)).await;
+    cluster.net.cut_off(&address(3));
+    tokio::time::sleep(Duration::from_secs(61)).await;
+    assert!(has_staged_chunks(receiver), "the sender may only be slow");
+    receiver.set_nearly_full(true);
+    eventually("the chunks are discarded", || !has_staged_chunks(receiver)).await;
+    cluster.net.heal(&address(3));
+    eventually("the next snapshot", || get(receiver, "row/99").is_some()).await;
 }
 
 #[apply(simulated!)]
