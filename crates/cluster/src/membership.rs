@@ -20,6 +20,7 @@ use crate::phi::PhiEstimator;
 use crate::transport::{Handler, Transport};
 use async_trait::async_trait;
 use bytes::{Buf, BufMut, Bytes};
+use core_domain::services::{Service, Tracker};
 use core_domain::{Clock, Live, Locality, NodeId, NodeState};
 use foca::{
     Config, Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec, Runtime, State, Timer,
@@ -198,7 +199,7 @@ impl Membership {
         transport.register(INCARNATION_SERVICE, Arc::new(IncarnationService(membership.clone())));
         tokio::spawn(incarnation::stay_ahead(membership.clone(), transport.clone()));
         transport.register(GOSSIP_SERVICE, membership.clone());
-        tokio::spawn(membership.clone().gossip(inbox, transport));
+        Service::Gossip.spawn(|tracker| membership.clone().gossip(inbox, transport, tracker));
         tokio::spawn(membership.clone().announce(seeds));
         membership
     }
@@ -331,6 +332,7 @@ impl Membership {
         self: Arc<Self>,
         mut inbox: mpsc::UnboundedReceiver<Event>,
         transport: Arc<dyn Transport>,
+        tracker: Tracker,
     ) {
         let mut config = Config::new_lan(NonZeroU32::new(8).expect("8 is not zero"));
         config.probe_period = HEARTBEAT_INTERVAL;
@@ -347,6 +349,7 @@ impl Membership {
         );
         let mut has_left = false;
         while let Some(event) = inbox.recv().await {
+            tracker.begin_step();
             let mut driver =
                 Driver { membership: &self, transport: &transport, renamed: Vec::new() };
             let outcome = match event {
@@ -407,6 +410,7 @@ impl Membership {
                     driver.set(&member, now.state() != State::Down);
                 }
             }
+            tracker.finish();
         }
     }
 
@@ -648,6 +652,27 @@ mod tests {
         // Others may know this node by an address that it had before.
         view.set(&Member { node: NodeId(1), ..at("b:1", 1) }, true);
         assert_eq!(view.members().len(), 2);
+    }
+
+    #[test]
+    fn gossip_that_hangs_is_reported_as_stalled() {
+        // Other tasks block on the same lock, and gossip must still get a thread.
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(4).enable_all().build().unwrap();
+        let (view, address, _stop) = runtime.block_on(node(1, vec![]));
+        let is_stalled = || {
+            core_domain::services::statuses().into_iter().any(|(service, waiting)| {
+                service == Service::Gossip
+                    && waiting.is_some_and(|own| own.stalled > Duration::from_millis(200))
+            })
+        };
+        let observer = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let held = view.known.write();
+        let question = Question { node: NodeId(2), address };
+        assert!(view.events.send(Event::Highest(question, oneshot::channel().0)).is_ok());
+        observer.block_on(until("the stall is reported", is_stalled));
+        drop(held);
+        observer.block_on(until("the stall ends", || !is_stalled()));
     }
 
     #[tokio::test(flavor = "multi_thread")]

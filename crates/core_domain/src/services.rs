@@ -51,6 +51,9 @@ listed_enum! {
         RangeMerges,
         ReplicaMoves,
         RangeChecks,
+        Repairs,
+        LogPurges,
+        Gossip,
         ClusterMetadata,
         KeyRotation,
     }
@@ -80,6 +83,9 @@ impl Service {
             Self::RangeMerges => "range_merges",
             Self::ReplicaMoves => "replica_moves",
             Self::RangeChecks => "range_checks",
+            Self::Repairs => "repairs",
+            Self::LogPurges => "log_purges",
+            Self::Gossip => "gossip",
             Self::ClusterMetadata => "cluster_metadata",
             Self::KeyRotation => "key_rotation",
         }

@@ -129,7 +129,8 @@ impl Placement {
 
     /// From now on, purges Raft logs early while a disk is low on space.
     pub fn purge_logs_for_space(&self) {
-        tokio::spawn(replicas::log_purges::run(Arc::downgrade(&self.node)));
+        Service::LogPurges
+            .spawn(|tracker| replicas::log_purges::run(Arc::downgrade(&self.node), tracker));
     }
 
     /// While `is_exhausted`, pauses the replicas here that their ranges can do without. Call it several times a second.

@@ -1,6 +1,7 @@
 //! What can go wrong in replication, named by what the caller can do about it.
 
 use crate::descriptor::ReplicaPlace;
+use core_domain::services::{Blocker, ToBlocker};
 use core_domain::{KvError, RangeId};
 use thiserror::Error;
 
@@ -51,6 +52,20 @@ impl ReplicationError {
             | Self::NoQuorum { .. }
             | Self::Refused(_)
             | Self::Damaged(_) => true,
+        }
+    }
+}
+
+impl ToBlocker for ReplicationError {
+    fn to_blocker(&self) -> Blocker {
+        match self {
+            Self::NotLeader { .. }
+            | Self::NoReplica { .. }
+            | Self::NoQuorum { .. }
+            | Self::OutcomeUnknown { .. } => Blocker::UnavailableRange,
+            Self::Refused(_) | Self::Damaged(_) | Self::Stopped { .. } | Self::Storage(_) => {
+                Blocker::Error(None)
+            }
         }
     }
 }

@@ -44,6 +44,7 @@ use crate::tuning::Tuning;
 use bytes::Bytes;
 use cluster::{Peer, Transport};
 use core_domain::blocking::spawn_blocking;
+use core_domain::services::{Service, ToBlocker, Tracker};
 use core_domain::{Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span};
 use openraft::LogIdOptionExt;
 use parking_lot::{Mutex, RwLock};
@@ -124,10 +125,10 @@ impl Store {
         snapshot::sweep_staging(&**store.engine())?;
         transport.register(RAFT_SERVICE, Arc::new(RaftService::new(Arc::downgrade(&store))));
         tokio::spawn(keep_house(Arc::downgrade(&store), events));
-        tokio::spawn(keep_logs_short(Arc::downgrade(&store)));
+        Service::LogPurges.spawn(|tracker| keep_logs_short(Arc::downgrade(&store), tracker));
         tokio::spawn(ask_in_doubt(Arc::downgrade(&store)));
         tokio::spawn(merge::resolve_interrupted(Arc::downgrade(&store)));
-        tokio::spawn(rebuild::run(Arc::downgrade(&store)));
+        Service::Repairs.spawn(|tracker| rebuild::run(Arc::downgrade(&store), tracker));
         Ok(store)
     }
 
@@ -624,7 +625,8 @@ impl Store {
     }
 
     /// Purges logs that grew beyond their limits.
-    async fn purge_logs(&self) {
+    async fn purge_logs(&self, tracker: &Tracker) {
+        let mut failure = None;
         for replica in self.groups() {
             let running = replica.running();
             let held = running.log.last().next_index() - running.log.purged().next_index();
@@ -639,10 +641,13 @@ impl Store {
             let applied: Option<LogId> = running.machine.applied();
             let upto = running.log.purged().next_index() + held / 4 * 3;
             let upto = LogSequenceNumber(upto.min(applied.index().unwrap_or(0)));
+            tracker.begin_step();
             if let Err(error) = replica.purge_log(upto).await {
                 tracing::info!(range = %replica.range(), %error, "the log is not purged yet");
+                failure = Some(error.to_blocker());
             }
         }
+        tracker.end_attempt(failure);
     }
 }
 
@@ -698,7 +703,7 @@ async fn ask_in_doubt(store: Weak<Store>) {
     }
 }
 
-async fn keep_logs_short(store: Weak<Store>) {
+async fn keep_logs_short(store: Weak<Store>, tracker: Tracker) {
     let Some(interval) = store.upgrade().map(|store| store.tuning.housekeeping_interval) else {
         return;
     };
@@ -708,6 +713,6 @@ async fn keep_logs_short(store: Weak<Store>) {
         tick.tick().await;
         let Some(store) = store.upgrade() else { return };
         store.discard_broken_off_snapshots();
-        store.purge_logs().await;
+        store.purge_logs(&tracker).await;
     }
 }

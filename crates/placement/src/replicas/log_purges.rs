@@ -6,6 +6,7 @@
 //! purges those entries, and Raft sends a snapshot instead.
 
 use crate::node::LocalNode;
+use core_domain::services::{ToBlocker, Tracker};
 use core_domain::{LogSequenceNumber, NodeId, RangeId};
 use replication::{Replica, SYSTEM_RANGE};
 use std::collections::{HashMap, HashSet};
@@ -36,15 +37,17 @@ struct Disks {
 }
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<LocalNode>) {
+pub(crate) async fn run(node: Weak<LocalNode>, tracker: Tracker) {
     let mut seen: HashMap<RangeId, Seen> = HashMap::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(node) = node.upgrade() else { return };
         let (disks, before) = (Disks::of(&node), std::mem::take(&mut seen));
         if !disks.is_low_here && disks.full.is_empty() {
+            tracker.finish();
             continue;
         }
+        let mut failure = None;
         for replica in node.store.groups() {
             let (range, applied) = (replica.range(), replica.applied_index());
             let on_full_nodes = replica.replicated_to(|node| disks.full.contains(&node));
@@ -56,12 +59,14 @@ pub(crate) async fn run(node: Weak<LocalNode>) {
                     .or_else(|| disks.purge_for_own_disk(&replica, before.applied))
             });
             seen.insert(range, now);
-            if let Some(upto) = upto
-                && let Err(error) = replica.purge_log(upto.min(applied)).await
-            {
+            let Some(upto) = upto else { continue };
+            tracker.begin_step();
+            if let Err(error) = replica.purge_log(upto.min(applied)).await {
                 tracing::info!(%range, %error, "the log is not purged yet");
+                failure = Some(error.to_blocker());
             }
         }
+        tracker.end_attempt(failure);
     }
 }
 

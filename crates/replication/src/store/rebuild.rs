@@ -34,6 +34,7 @@ use crate::replica::standing::{SURVEY_TIMEOUT, Standing};
 use crate::replica::survey::Survey;
 use crate::replica::{Leadership, Replica};
 use crate::store::{Store, ranges_on_disk};
+use core_domain::services::{Blocker, ToBlocker, Tracker};
 use core_domain::{NodeId, RangeId, ReplicaId};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -178,7 +179,7 @@ impl Drop for Rebuilds {
 }
 
 /// Drives the rebuilds of a store until it is dropped.
-pub(crate) async fn run(store: Weak<Store>) {
+pub(crate) async fn run(store: Weak<Store>, tracker: Tracker) {
     let Some(work) = store.upgrade().map(|store| store.rebuilds.work.clone()) else { return };
     let mut told = HashSet::new();
     let mut complained: Option<Instant> = None;
@@ -187,18 +188,27 @@ pub(crate) async fn run(store: Weak<Store>) {
         if pending.is_empty() {
             *store.rebuilds.obstacle.lock() = None;
             told.clear();
+            tracker.finish();
             drop(store);
             work.notified().await;
             continue;
         }
+        tracker.begin_step();
         let steps = join_all(pending.iter().map(|replica| store.advance_rebuild(replica)));
         let (steps, ()) = tokio::join!(steps, store.announce_rebuild(&mut told));
-        let mut obstacle = None;
+        let (mut obstacle, mut failure) = (None, None);
         for (replica, step) in pending.iter().zip(steps) {
             match step {
                 Ok(found) => obstacle = obstacle.or(found),
-                Err(error) => tracing::warn!(range = %replica.range(), %error, "rebuild delayed"),
+                Err(error) => {
+                    tracing::warn!(range = %replica.range(), %error, "rebuild delayed");
+                    failure = Some(error.to_blocker());
+                }
             }
+        }
+        match failure.or(obstacle.is_some().then_some(Blocker::UnavailableRange)) {
+            Some(blocker) => tracker.end_attempt(Some(blocker)),
+            None => tracker.progress(),
         }
         if let Some(obstacle) = &obstacle
             && complained.is_none_or(|at| at.elapsed() >= COMPLAINT_INTERVAL)

@@ -24,6 +24,7 @@ use crate::snapshot;
 use crate::store::Store;
 use core_domain::blocking::spawn_blocking;
 use core_domain::probes::CodeProbe;
+use core_domain::services::{Blocker, Service, ToBlocker, Tracker};
 use core_domain::{NodeId, RangeId, ReplicaId, Span};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
@@ -67,7 +68,7 @@ pub(crate) struct Repairs {
 impl Store {
     /// From now on damaged replicas are replaced.
     pub fn start_repairs(self: &Arc<Self>) {
-        tokio::spawn(run(Arc::downgrade(self)));
+        Service::Repairs.spawn(|tracker| run(Arc::downgrade(self), tracker));
     }
 
     pub fn repair_status(&self) -> RepairStatus {
@@ -364,13 +365,20 @@ fn obstacle(
     }
 }
 
-async fn run(store: Weak<Store>) {
+async fn run(store: Weak<Store>, tracker: Tracker) {
     let mut since = None;
     loop {
         // At random, so that two nodes do not keep yielding to each other.
         tokio::time::sleep(CHECK_INTERVAL.mul_f64(core_domain::random_range(0.5..1.5))).await;
         let Some(store) = store.upgrade() else { return };
-        let obstacle = store.repair(&mut since).await.err().map(|error| match error {
+        tracker.begin_long_step();
+        let failure = store.repair(&mut since).await.err();
+        tracker.end_attempt(failure.as_ref().map(|error| match error {
+            // Too few other replicas are intact.
+            ReplicationError::Refused(_) => Blocker::UnavailableRange,
+            error => error.to_blocker(),
+        }));
+        let obstacle = failure.map(|error| match error {
             ReplicationError::Refused(reason) => reason,
             error => error.to_string(),
         });

@@ -2,8 +2,9 @@
 
 use crate::support::{
     Cluster, RANGE, address, contents, engine_key, eventually, get, open_at, peers, put, repair,
-    tuning,
+    stall_of, tuning,
 };
+use core_domain::services::{Blocker, Service};
 use core_domain::{Generation, Key, NodeId, RangeId, Span};
 use futures::FutureExt;
 use replication::{Applied, Command, EngineOp, Leadership, ReplicationError, Tuning};
@@ -35,6 +36,20 @@ async fn a_range_outlives_its_leader_and_the_old_one_catches_up_by_snapshot() {
     put(&leader, "last", "v").await.unwrap();
     eventually("it follows the log again", || get(&*cluster.engines[&first], "last").is_some())
         .await;
+}
+
+#[apply(simulated!)]
+async fn purges_that_keep_failing_are_a_stall() {
+    let housekeeping_interval = Duration::from_secs(5);
+    let tuning = Tuning { log_entries_max: 10, housekeeping_interval, ..tuning() };
+    let cluster = Cluster::start(&[1], &[1], tuning).await;
+    for n in 0..20 {
+        cluster.put(RANGE, &format!("row/{n}"), "v").await;
+    }
+    assert_eq!(stall_of(Service::LogPurges), None);
+    // The store keeps its stopped replica, whose log is too long.
+    cluster.stores[&1].shutdown().await;
+    eventually("a stall", || stall_of(Service::LogPurges) == Some(Blocker::Error(None))).await;
 }
 
 fn has_staged_chunks(engine: &dyn EngineReader) -> bool {

@@ -1,8 +1,9 @@
 //! A replica that has forgotten votes and entries never counts until it has them again.
 
 use crate::support::{
-    Cluster, RANGE, address, contents, eventually, get, peers, put, repair, tuning,
+    Cluster, RANGE, address, contents, eventually, get, peers, put, repair, stall_of, tuning,
 };
+use core_domain::services::{Blocker, Service};
 use replication::rebuild;
 use replication::{Applied, Leadership};
 use std::sync::Arc;
@@ -186,6 +187,7 @@ async fn after_damage_everywhere_nothing_leads_and_each_node_says_why() {
         assert!(why.contains("000004.log") && why.contains("--accept-data-loss"), "{why}");
         assert_eq!(store.group(RANGE).unwrap().leadership(), Leadership::Follower);
     }
+    eventually("a stall", || stall_of(Service::Repairs) == Some(Blocker::UnavailableRange)).await;
 }
 
 #[apply(simulated!)]

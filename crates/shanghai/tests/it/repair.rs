@@ -209,6 +209,9 @@ fn a_lone_node_names_the_table_and_the_way_back_and_keeps_working() {
         node.http("/health/cluster").unwrap().1.contains("damage_unrepaired")
     });
     assert_has(&node.http("/health/cluster").unwrap().1, &["damage_unrepaired"]);
+    let waited = || node.metric("shanghai_service_waiting_seconds{service=\"repairs\"}");
+    overtime::blocking_until(|| waited() > 0.5);
+    assert!(waited() > 0.5);
     folder.run(&server, "RESTORE TABLE t FROM $url AS u");
     assert_eq!(run(&server, &digest("u")), expected);
 

@@ -2,6 +2,7 @@
 #![allow(dead_code)] // Each test file uses its part.
 
 use cluster::{MemoryNetwork, Peer};
+use core_domain::services::{self, Blocker, Service};
 use core_domain::{NodeId, RangeId, Span};
 use replication::{
     Applied, Command, Deaf, EngineOp, Leadership, LogTrace, Replica, ReplicationError, Store,
@@ -228,6 +229,12 @@ pub fn contents(engine: &dyn Engine) -> Vec<(Vec<u8>, Vec<u8>)> {
         iter.next();
     }
     found
+}
+
+/// What has stalled `service` for over a second, in any store of the test.
+pub fn stall_of(service: Service) -> Option<Blocker> {
+    let (_, waiting) = services::statuses().into_iter().find(|(own, _)| *own == service)?;
+    waiting.filter(|own| own.stalled > Duration::from_secs(1))?.blocker
 }
 
 pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
