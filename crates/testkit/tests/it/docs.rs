@@ -207,7 +207,8 @@ fn cited_tests_exist() {
     for page in pages() {
         for name in page.cited_tests() {
             cited += 1;
-            if !sources.contains(&format!("fn {name}() {{")) {
+            let is_defined = |parameters| sources.contains(&format!("fn {name}({parameters}) {{"));
+            if !["", "site: Site"].into_iter().any(is_defined) {
                 problems.push(format!("{} cites the missing test {name}", page.path.display()));
             }
         }
