@@ -54,6 +54,8 @@ def running(*command: object, stop: signal.Signals = signal.SIGKILL) -> Iterator
             yield process
         finally:
             process.send_signal(stop)
+            # After Ctrl-C, Popen would not wait, and the files of a running server would be removed.
+            process.wait()
 
 
 def wait_until(server: Server, condition: str, seconds: float = SETTLE_SECONDS) -> None:
