@@ -111,9 +111,9 @@ test-image: build setup-tests
 	@scripts/setup-tests containers
 	@tests/containers/run "$$(scripts/image $(BINARY) $(CARGO_TARGET_DIR)/optimised)" $(ARGS)
 
-## bench: ratios against PostgreSQL on this machine, of the binary to ship
+## bench: measures the binary to ship, and writes the tables of docs/performance.md and README. ARGS=--help lists the parts
 bench: release
-	scripts/bench $(RELEASE)
+	scripts/bench --publish $(RELEASE) $(ARGS)
 
 ## lint: clippy, ruff, mypy, shellcheck and ESLint on every file that scripts/lint-exempt.txt does not list
 lint: setup-tests
