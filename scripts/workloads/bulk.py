@@ -10,7 +10,7 @@ import queries
 import report
 import rounds
 import settings
-from figures import Figure
+from figures import Figure, Series
 from servers import Pair, Server
 
 SCANS = {
@@ -32,10 +32,16 @@ def run_scans(servers: Pair[Server]) -> None:
             copy_seconds(server, file)
             server.psql("-c", "VACUUM ANALYZE big")
     without_cache = Pair(servers.postgresql, servers.shanghai.with_parameters(options="-c column_cache=off"))
-    for suffix, both in (("", servers), (", without the column cache", without_cache)):
-        for name, sql in SCANS.items():
-            seconds = queries.Measurement(both, queries.Query(name, sql), {}, prepared=False).series()
-            report.duration(name + suffix, seconds)
+    for name, sql in SCANS.items():
+        report.duration(name, scan_seconds(servers, sql))
+    for name, sql in SCANS.items():
+        # These queries have had their first run.
+        seconds = Pair(*(Series(each.rounds) for each in scan_seconds(without_cache, sql)))
+        report.duration(f"{name}, without the column cache", seconds)
+
+
+def scan_seconds(servers: Pair[Server], sql: str) -> Pair[Series]:
+    return queries.Measurement(servers, queries.Query("scan", sql), {}, prepared=False).series()
 
 
 @contextmanager
