@@ -113,10 +113,10 @@ def outcome_of(part: str, programs: Programs) -> Outcome:
             report.line(part, f"SKIPPED: {error}")
             outcome.is_skipped = True
         except StatementError as error:
-            report.problem(part, f"FAILED: {error}")
+            report.problem("The part", f"FAILED: {error}")
         except Exception as error:  # noqa: BLE001 - whatever ends one part must not cost the others their hour
             traceback.print_exc()
-            report.problem(part, f"FAILED: {error!r}")
+            report.problem("The part", f"FAILED: {error!r}")
     outcome.seconds = time.monotonic() - started
     print(f"== {part} took {outcome.seconds:.0f} s", flush=True)
     return outcome

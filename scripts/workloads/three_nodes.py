@@ -40,7 +40,7 @@ def run_commits(programs: Programs) -> None:
         moves: list[int] = []
         rates = rounds.on_both(servers, partial(tpcb_while_leaders_move, moves))
         report.rate(f"{title}, commits span ranges and leaders move", rates, 0.8, is_headline=True)
-        report.value("Leader transfers in a round of those", "transfers", moves)
+        report.value("Leader transfers in a round in which leaders move", "transfers", moves)
         if not any(moves):
             report.problem(title, "FAILED: no leader moved")
         if Session(servers.shanghai).query(DISTINCT_BALANCES) != [("1",)]:
