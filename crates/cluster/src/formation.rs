@@ -250,12 +250,17 @@ impl Greeter {
         }
         *self.listed_as.write() = listed_as;
         *self.silent.write() = join.iter().filter(|it| !heard.contains_key(*it)).cloned().collect();
-        match decide(self.nonce, &join, &heard) {
+        let step = match decide(self.nonce, &join, &heard) {
             Step::Found(_) | Step::Wait(_) if !refusals.is_empty() => {
                 Step::Wait(refusals.join("; "))
             }
             step => step,
+        };
+        if matches!(step, Step::Wait(_)) {
+            // An empty node expects no particular node anywhere, so no refusal tells it that a connection is outdated.
+            join.iter().for_each(|address| transport.redial(address));
         }
+        step
     }
 
     /// Debian resolves a machine's own name to 127.0.1.1. Returns the address in the other nodes' lists at which this node

@@ -339,9 +339,13 @@ impl Transport for GrpcTransport {
     }
 
     fn answered(&self, dialed: &str, node: NodeId, advertised: &str) {
-        if self.identities.should_redial(dialed, node, advertised)
-            && let Some(peer) = self.peers.read().get(dialed)
-        {
+        if self.identities.should_redial(dialed, node, advertised) {
+            self.redial(dialed);
+        }
+    }
+
+    fn redial(&self, address: &str) {
+        if let Some(peer) = self.peers.read().get(address) {
             peer.is_wrong.store(true, Ordering::Relaxed);
         }
     }

@@ -94,4 +94,7 @@ pub trait Transport: Send + Sync + 'static {
     /// A call to `dialed` was answered by `node`, which advertises `advertised`. A connection that may have reached the
     /// wrong node is dialed again.
     fn answered(&self, _dialed: &str, _node: NodeId, _advertised: &str) {}
+
+    /// The connection to `address` may have reached the wrong node, and is to be replaced.
+    fn redial(&self, _address: &str) {}
 }

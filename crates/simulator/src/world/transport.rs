@@ -337,9 +337,13 @@ impl Transport for SimulatedTransport {
     }
 
     fn answered(&self, dialed: &str, node: NodeId, advertised: &str) {
-        if self.0.identities.should_redial(dialed, node, advertised)
-            && let Some(connection) = self.0.connections.lock().get(dialed)
-        {
+        if self.0.identities.should_redial(dialed, node, advertised) {
+            self.redial(dialed);
+        }
+    }
+
+    fn redial(&self, address: &str) {
+        if let Some(connection) = self.0.connections.lock().get(address) {
             connection.state.lock().is_wrong = true;
         }
     }
