@@ -176,6 +176,8 @@ impl<'a> Move<'a> {
     async fn carry_out(&mut self) -> Result<()> {
         if !self.options.check {
             self.lock().await?;
+            // A command that was killed during a comparison has left it.
+            self.drop_scratch().await?;
         }
         let state = self.state().await?;
         if state.as_ref().is_some_and(|state| state.stage == Stage::Switched) {

@@ -101,6 +101,12 @@ fn a_change_after_the_comparison_or_an_interrupt_undoes_the_pause() {
     let (from, to) = (postgres.server(), nodes[0].server());
     psql(&from, "create table t (id int primary key, n int); insert into t values (1, 1)");
     success(migrate(&from, &nodes, &[]));
+    // As a command leaves it that is killed during a comparison.
+    let oid = ask(&to, "select oid from pg_database where datname = current_database()").unwrap();
+    psql(&to, &format!("create database shanghai_migrate_scratch_{oid}"));
+    success(migrate(&from, &nodes, &[]));
+    let scratches = "select count(*) from pg_database where datname ~ 'scratch'";
+    assert_eq!(ask(&to, scratches).unwrap(), "0");
     let mut blocker = session(&from.with_database("postgres"));
     let is_waiting = "select count(*) from pg_stat_activity where wait_event_type = 'Lock' and query ~ '^ALTER DATABASE'";
     // This lock takes no transaction id, which the comparison's slot would wait for. It holds back the pause.
