@@ -95,7 +95,7 @@ pub struct Cut {
 
 impl Site {
     /// Starts one node for each locality. They found a cluster together, or join the running one. Returns when all serve.
-    pub fn add<const N: usize>(self, localities: [&str; N]) -> [&'static Node; N] {
+    pub fn start<const N: usize>(self, localities: [&str; N]) -> [&'static Node; N] {
         let nodes = localities.map(|locality| self.prepare(locality));
         nodes.iter().for_each(|node| node.start());
         nodes.iter().for_each(|node| node.wait_ready());
@@ -112,7 +112,7 @@ impl Site {
 
     /// Three founders without localities, each with a replica of every range.
     pub fn found_three(self) -> [&'static Node; 3] {
-        let nodes = self.add([""; 3]);
+        let nodes = self.start([""; 3]);
         self.await_replicas();
         nodes
     }

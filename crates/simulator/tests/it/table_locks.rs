@@ -235,7 +235,7 @@ fn a_node_that_restarts_or_joins_heeds_a_lock_and_does_not_fail_its_holder(site:
     holder.run("BEGIN; LOCK t; UPDATE t SET n = 1");
     nodes[2].terminate();
     nodes[2].start();
-    for node in [nodes[2], site.add([""])[0]] {
+    for node in [nodes[2], site.start([""])[0]] {
         let mut client = node.session();
         client.run("SET lock_timeout = 100");
         client.fails("INSERT INTO t VALUES (2, 2)", "55P03");

@@ -48,7 +48,7 @@ impl Fault {
 impl Cluster {
     /// Runs `setup` on C, and returns when every node has seen it.
     pub fn start(site: Site, setup: &str) -> Self {
-        let nodes = site.add(["node=0", "node=1", "node=2"]);
+        let nodes = site.start(["node=0", "node=1", "node=2"]);
         let cluster = Self { site, nodes, cuts: Vec::new() };
         let mut session = cluster.session(C);
         // Without a rule, the leadership would follow the workload.

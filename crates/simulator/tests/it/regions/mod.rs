@@ -17,7 +17,7 @@ struct Regions([&'static Node; 3]);
 impl Regions {
     fn start(site: Site, setup: &str) -> Self {
         let regions =
-            Self(["region=a", "region=b", "region=c"].map(|region| site.add([region])[0]));
+            Self(["region=a", "region=b", "region=c"].map(|region| site.start([region])[0]));
         site.await_replicas();
         let mut session = regions.session(A);
         session.commit("ALTER SYSTEM SET leader_localities = 'region=a'");

@@ -35,7 +35,7 @@ fn begin(isolation: &str) -> String {
 
 #[apply(simulated_cluster!)]
 fn the_later_of_two_conflicting_commits_fails(site: Site) {
-    let [node] = site.add([""]);
+    let [node] = site.start([""]);
     let [mut first, mut second] = [(); 2].map(|()| node.session());
     for isolation in ["REPEATABLE READ", "SERIALIZABLE"] {
         for (one, other, can_commit) in RACES {
@@ -54,7 +54,7 @@ fn the_later_of_two_conflicting_commits_fails(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn a_commit_heeds_the_locks_of_pessimistic_transactions(site: Site) {
-    let [node] = site.add([""]);
+    let [node] = site.start([""]);
     let [mut holder, mut optimist] = [(); 2].map(|()| node.session());
     holder.run(TABLES);
     holder.run("BEGIN; SELECT FROM parent WHERE id = 1 FOR SHARE");
@@ -73,7 +73,7 @@ fn a_commit_heeds_the_locks_of_pessimistic_transactions(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn a_temporary_sequence_is_read_at_its_newest(site: Site) {
-    let [node] = site.add([""]);
+    let [node] = site.start([""]);
     let mut session = node.session();
     session.run(&format!("{TABLES}; CREATE TEMP SEQUENCE s"));
     session.run(&format!("{}; {UPDATE}; SELECT setval('s', 100)", begin("REPEATABLE READ")));
@@ -83,7 +83,7 @@ fn a_temporary_sequence_is_read_at_its_newest(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn what_needs_real_locks_takes_all_of_them(site: Site) {
-    let [node] = site.add([""]);
+    let [node] = site.start([""]);
     let [mut optimist, mut other] = [(); 2].map(|()| node.session());
     other.run(TABLES);
     for statement in [

@@ -50,7 +50,7 @@ fn a_region_writes_its_own_partition_without_asking_another_leader(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn options_that_cannot_hold_are_refused(site: Site) {
-    let mut session = site.add([""])[0].session();
+    let mut session = site.start([""])[0].session();
     for (sql, sqlstate) in [
         ("CREATE TABLE t (a int) WITH (read_mostly = sometimes)", "22023"),
         ("CREATE TEMP TABLE t (a int) WITH (read_mostly = on)", "0A000"),

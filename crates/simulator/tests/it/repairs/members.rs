@@ -40,7 +40,7 @@ fn a_replaced_node_holds_nothing_back_and_may_return(site: Site) {
     await_dead_nodes(first, 1);
     let refusal = first.decommission(leaving).unwrap_err();
     assert!(refusal.contains("start another one first"), "{refusal}");
-    let [fourth] = site.add([""]);
+    let [fourth] = site.start([""]);
     session.until("SELECT count(*) FROM shanghai.nodes WHERE state = 'live'", "3");
     session.commit("DROP TABLE gone");
     assert!(first.decommission(leaving).unwrap().is_down);
@@ -57,7 +57,7 @@ fn a_replaced_node_holds_nothing_back_and_may_return(site: Site) {
     session.commit("ALTER SYSTEM SET dead_node_timeout = '2s'");
     fourth.kill();
     await_dead_nodes(first, 1);
-    site.add([""]);
+    site.start([""]);
     await_all_live(session, 3);
     await_dead_nodes(first, 0);
     first.await_healthy();
@@ -75,7 +75,7 @@ fn a_replaced_node_holds_nothing_back_and_may_return(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn a_table_whose_only_replica_is_lost_can_be_dropped_and_backups_go_on(site: Site) {
-    let ([node, ..], [holder]) = (site.found_three(), site.add(["rack=x"]));
+    let ([node, ..], [holder]) = (site.found_three(), site.start(["rack=x"]));
     let (session, id) = (&mut node.session(), holder.id());
     let single = "WITH (replication_factor = 1, replica_localities = 'rack=x')";
     for sql in [

@@ -132,7 +132,7 @@ impl Operator {
     /// Three nodes found the cluster together, or it grows from one.
     fn start(site: Site, mut random: Random) -> Self {
         let nodes = if random.below(2) == 0 {
-            site.add([""]).to_vec()
+            site.start([""]).to_vec()
         } else {
             site.found_three().to_vec()
         };
