@@ -65,7 +65,13 @@ async fn a_cancel_request_may_come_to_any_node() {
     let mut client = nodes[1].connect().await;
     let (pid, secret) = client.session.backend_key();
     let running = tokio::spawn(async move { client.run("select pg_sleep(30)").await });
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    // A request that arrives before the statement cancels nothing.
+    let mut observer = nodes[0].connect().await;
+    let state = format!("select state from pg_stat_activity where pid = {pid}");
+    while !observer.run(&state).await.starts_with("active") {
+        assert!(!running.is_finished(), "the statement is never shown as active");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     nodes[0].server.cancel(pid, secret ^ 1).await;
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(!running.is_finished(), "a stranger cancelled it");
