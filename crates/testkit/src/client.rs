@@ -39,6 +39,14 @@ impl Server {
         command
     }
 
+    /// psql for a statement that does not test the connection. It uses TLS only if the server insists, because a
+    /// handshake costs more than most statements.
+    pub fn psql(&self) -> Command {
+        let mut command = self.command("psql");
+        command.env("PGSSLMODE", "allow").env("PGGSSENCMODE", "disable");
+        command
+    }
+
     pub fn with_database(&self, database: &str) -> Self {
         Self { database: database.into(), ..self.clone() }
     }
@@ -52,7 +60,7 @@ impl Server {
 /// Runs one psql command; panics with its whole output if psql fails.
 pub fn psql(server: &Server, sql: &str) -> String {
     let output = server
-        .command("psql")
+        .psql()
         .args(["-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", "-c", sql])
         .output()
         .expect("psql is installed by make setup");

@@ -9,7 +9,7 @@ use testkit::{NodeProcess, Server};
 /// psql's answer, or its error.
 fn ask(server: &Server, sql: &str) -> Result<String, String> {
     let output = server
-        .command("psql")
+        .psql()
         .args(["-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", "-c", sql])
         .output()
         .expect("psql is installed");

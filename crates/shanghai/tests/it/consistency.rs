@@ -133,7 +133,7 @@ fn the_example_misses_nothing_with_a_token_and_something_without() {
 /// a line break are sent, and committed, by themselves.
 pub fn ask(server: &Server, sql: &str) -> (Result<String, String>, Duration) {
     let started = Instant::now();
-    let mut psql = server.command("psql");
+    let mut psql = server.psql();
     psql.args(["-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose"]);
     sql.lines().for_each(|line| {
         psql.args(["-c", line]);
@@ -150,14 +150,14 @@ pub fn ask(server: &Server, sql: &str) -> (Result<String, String>, Duration) {
 }
 
 pub fn until(what: &str, server: &Server, sql: &str, is_so: impl Fn(&str) -> bool) {
-    let deadline = Instant::now() + overtime::LIMIT;
+    let started = Instant::now();
     loop {
         let (answer, _) = ask(server, sql);
         if answer.as_deref().is_ok_and(&is_so) {
             return;
         }
-        assert!(Instant::now() < deadline, "never: {what}; last: {answer:?}");
-        std::thread::sleep(Duration::from_millis(100));
+        assert!(started.elapsed() < overtime::LIMIT, "never: {what}; last: {answer:?}");
+        overtime::pause(started);
     }
 }
 

@@ -47,7 +47,7 @@ fn until_stalled(node: &NodeProcess, service: &str, blocker: &str) {
 
 /// In one session, each in a transaction of its own.
 fn eventually(server: &Server, statements: &[&str]) -> String {
-    let mut command = server.command("psql");
+    let mut command = server.psql();
     command.args(["-XAtq", "-v", "ON_ERROR_STOP=1", "-c", "SET consistency = eventual"]);
     output_of(command.args(statements.iter().flat_map(|sql| ["-c", *sql]))).unwrap()
 }

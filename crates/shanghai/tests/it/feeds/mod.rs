@@ -64,7 +64,7 @@ fn run_file(server: &Server, name: &str) {
 }
 
 fn ask(server: &Server, sql: &str) -> Result<String, String> {
-    output_of(server.command("psql").args(["-XAtq", "-v", "VERBOSITY=verbose", "-c", sql]))
+    output_of(server.psql().args(["-XAtq", "-v", "VERBOSITY=verbose", "-c", sql]))
 }
 
 #[track_caller]
