@@ -70,7 +70,9 @@ pub async fn compare(session: &mut Session, table: &Table) -> Result<()> {
         return Ok(());
     }
     let body = async |session: &mut Session| {
-        let stored = table.read(session, false).await?;
+        let mut stored = table.read(session, false).await?;
+        // The search leaves stray rows out. The scan does so only where their indexed column has no default.
+        stored.retain(|[id, _]| *id < STRAY_IDS);
         let mut found = session
             .run(&format!("SET LOCAL enable_seqscan = off; {}", search(table)))
             .await?
