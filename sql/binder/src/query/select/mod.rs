@@ -200,18 +200,22 @@ fn select_level(
     let mut having = having;
     let sets;
     (rel, sets) = compute(binder, rel, grouped.then_some(grouping), &mut having, &mut exprs)?;
-    // As in PostgreSQL, set-returning functions wait for DISTINCT ON if there is an ORDER BY
-    // and neither of the two needs them.
+    // As in PostgreSQL, set-returning functions wait for ORDER BY and DISTINCT ON, if neither needs them.
     let keys = order.iter().chain(&distinct_on).map(|(key, _)| key);
     let keys: Vec<usize> = keys.map(|key| key.position(visible)).collect();
-    let is_ordered = !(sets.is_empty() || distinct_on.is_empty() || order.is_empty())
+    let is_ordered = !(sets.is_empty() || order.is_empty())
+        && !matches!(select.distinct, Some(Distinct::All))
         && keys.iter().all(|at| placeholders(&exprs[*at]).is_empty());
     if is_ordered {
         rel = compute_keys(rel, &mut exprs, &keys);
         let sort_key =
             |(key, sorting): &(Key, Sorting)| sorting.key(exprs[key.position(visible)].clone());
         let [on, sort] = [&distinct_on, &order].map(|keys| keys.iter().map(sort_key).collect());
-        rel = bind_distinct_on(binder, rel, on, sort, select.pos)?;
+        rel = if distinct_on.is_empty() {
+            sorted(rel, sort)
+        } else {
+            bind_distinct_on(binder, rel, on, sort, select.pos)?
+        };
     }
     if !sets.is_empty() {
         rel = project_sets(rel, sets, &mut exprs);
@@ -232,7 +236,10 @@ fn select_level(
         false => locked(clauses, std::mem::take(&mut parts))?,
     };
     rel = match query.filter(|_| is_ordered) {
-        Some(query) => limited(binder, rel, query, None)?,
+        Some(query) => {
+            let ties = query.with_ties.then(|| projected_keys(&rel, &order, visible));
+            limited(binder, rel, query, ties)?
+        }
         None => order_and_limit(binder, rel, select, query, visible, order, distinct_on, sources)?,
     };
     let hidden = if hands_up { visible..computed } else { visible..rel.width() };
@@ -517,15 +524,11 @@ fn order_and_limit(
     sources: Vec<RowSource>,
 ) -> Result<Rel> {
     let fields = rel.fields.clone();
-    let sort_key = |(key, sorting): &(Key, Sorting)| {
-        let at = key.position(visible);
-        sorting.key(Expr::column(at, fields[at].ty.clone()))
-    };
-    let mut keys: Vec<SortKey> = order.iter().map(sort_key).collect();
+    let mut keys = projected_keys(&rel, &order, visible);
     match &select.distinct {
         Some(Distinct::All) => rel = distinct_rows(binder, rel)?,
         Some(Distinct::On(_)) => {
-            let on = distinct_on.iter().map(sort_key).collect();
+            let on = projected_keys(&rel, &distinct_on, visible);
             rel = bind_distinct_on(binder, rel, on, std::mem::take(&mut keys), select.pos)?;
         }
         None => {}
@@ -541,6 +544,15 @@ fn order_and_limit(
         Some(query) => limited(binder, rel, query, ties),
         None => Ok(rel),
     }
+}
+
+/// Over `rel`, which has the `visible` outputs and then the extras.
+fn projected_keys(rel: &Rel, keys: &[(Key, Sorting)], visible: usize) -> Vec<SortKey> {
+    let projected = |(key, sorting): &(Key, Sorting)| {
+        let at = key.position(visible);
+        sorting.key(Expr::column(at, rel.fields[at].ty.clone()))
+    };
+    keys.iter().map(projected).collect()
 }
 
 /// The first row by `keys` for each value of `on`, in that order.
