@@ -6,8 +6,8 @@
 use super::descendants::with_descendants;
 use super::partitions::with_partitions;
 use super::{Source, stored_table};
-use crate::query::scalar::column::read_column;
-use crate::scope::{Scope, ScopeColumn, ScopeTable};
+use crate::query::scalar::column::{read_column, unless_absent};
+use crate::scope::{Presence, Scope, ScopeColumn, ScopeTable};
 use crate::state::Binder;
 use catalog::{Oid, Privileges, RowKey, TableDescriptor};
 use core_domain::TxnId;
@@ -126,7 +126,9 @@ pub(crate) fn system_column(
 ) -> Result<Option<Expr>> {
     let known = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
     let Some(column) = known.into_iter().find(|own| *own == name.name) else { return Ok(None) };
-    let Some((level, relation, position)) = find_system_column(binder, qualifier, name)? else {
+    let Some(Found { level, relation, position, presence }) =
+        find_system_column(binder, qualifier, name)?
+    else {
         return Ok(None);
     };
     let catalog = binder.context.catalog;
@@ -140,14 +142,16 @@ pub(crate) fn system_column(
     let covers_others = table.is_some_and(|own| own.covers_others());
     let what = match column {
         "tableoid" if binder.policies.is_off || !covers_others => {
-            return Ok(Some(Expr::constant(Datum::Oid(relation), SqlType::Oid)));
+            let oid = Expr::constant(Datum::Oid(relation), SqlType::Oid);
+            return Ok(unless_absent(binder, level, presence, oid));
         }
         // Any change of a system table's row changes the catalog's version.
         "xmin"
             if table.is_none() && catalog::builtin::virtual_tables::by_oid(relation).is_some() =>
         {
             let xmin = catalog::xmin::of(TxnId(catalog.version()));
-            return Ok(Some(Expr::constant(Datum::Oid(xmin), SqlType::Xid)));
+            let xmin = Expr::constant(Datum::Oid(xmin), SqlType::Xid);
+            return Ok(unless_absent(binder, level, presence, xmin));
         }
         "ctid" | "xmin" if table.is_some_and(|own| !is_mentioned(binder, own, column)) => {
             binder.missed_system_columns.insert((relation, column));
@@ -163,12 +167,20 @@ pub(crate) fn system_column(
     Err(SqlError::unsupported(what).at(binder.at(name.pos)))
 }
 
-/// The level and the OID of the table that is meant, and the column's position in that level's scope if it has one.
+/// The table that a system column belongs to.
+struct Found {
+    level: usize,
+    relation: Oid,
+    /// Of the column in the level's scope, if it has one.
+    position: Option<usize>,
+    presence: Presence,
+}
+
 fn find_system_column(
     binder: &Binder<'_>,
     qualifier: &[Ident],
     name: &Ident,
-) -> Result<Option<(usize, Oid, Option<usize>)>> {
+) -> Result<Option<Found>> {
     for (at, level) in binder.levels.iter().enumerate().rev().filter(|(_, own)| !own.hidden) {
         let scope = &level.scope;
         let is_stored = |own: &&ScopeTable| own.relation.is_some() && own.rowless.is_none();
@@ -187,7 +199,8 @@ fn find_system_column(
             return Err(binder.error(sqlstate::AMBIGUOUS_COLUMN, message, name.pos));
         }
         let mut own = table.system.iter().copied();
-        return Ok(Some((at, relation, own.find(|it| scope.columns[*it].name == name.name))));
+        let position = own.find(|it| scope.columns[*it].name == name.name);
+        return Ok(Some(Found { level: at, relation, position, presence: table.presence.clone() }));
     }
     Ok(None)
 }

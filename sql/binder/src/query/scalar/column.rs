@@ -174,8 +174,17 @@ pub(super) fn whole_row(binder: &mut Binder<'_>, parts: &[Ident]) -> Option<Expr
     let typed = row_type.and_then(|ty| {
         binder.resolver.coerce(row.clone(), &ty, expr::CoercionContext::Implicit).ok()
     });
-    let row = typed.unwrap_or(row);
-    let mut witness = match table.presence {
+    unless_absent(binder, level, table.presence, typed.unwrap_or(row))
+}
+
+/// `row`, or NULL where an outer join has no row of the table that it describes.
+pub(crate) fn unless_absent(
+    binder: &mut Binder<'_>,
+    level: usize,
+    presence: Presence,
+    row: Expr,
+) -> Option<Expr> {
+    let mut witness = match presence {
         Presence::Witness(index, ty) => Expr::column(index, ty),
         Presence::Always => return Some(row),
         Presence::Unknown => {
