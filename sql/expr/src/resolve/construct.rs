@@ -326,7 +326,15 @@ impl Resolver<'_> {
         position: Option<u32>,
     ) -> Result<Expr> {
         let (left, right) = match (left, right) {
-            (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) => (left, right),
+            // The whole row of a view or a subquery has names. It is one value, and equals one with the same NULLs.
+            (Expr::Row { fields: left, shape }, Expr::Row { fields: right, shape: other })
+                if shape.names.is_none() && other.names.is_none() =>
+            {
+                (left, right)
+            }
+            (Expr::Row { fields: left, .. }, Expr::Row { fields: right, .. }) => {
+                return self.compare_as_records(op, [left, right], position);
+            }
             (left, right) => {
                 return self.resolve_operator(op.symbol(), Some(left), right, position);
             }
@@ -352,6 +360,26 @@ impl Resolver<'_> {
             })
             .collect::<Result<_>>()?;
         Ok(Expr::RowCompare { op, pairs })
+    }
+
+    /// Each pair of fields gets its common type first, as in a comparison of row constructors.
+    fn compare_as_records(
+        &self,
+        op: Comparison,
+        [left, right]: [Vec<Expr>; 2],
+        position: Option<u32>,
+    ) -> Result<Expr> {
+        if left.len() != right.len() {
+            let message = "cannot compare record types with different numbers of columns";
+            return Err(SqlError::datatype_mismatch(message).at(position));
+        }
+        let (mut lefts, mut rights) = (Vec::new(), Vec::new());
+        for pair in left.into_iter().zip(right) {
+            let (mut pair, _) = self.unify("row comparison", vec![pair.0, pair.1])?;
+            rights.extend(pair.pop());
+            lefts.extend(pair.pop());
+        }
+        self.resolve_operator(op.symbol(), Some(self.row(lefts)?), self.row(rights)?, position)
     }
 
     /// The same anonymous record, as an expression that knows its fields.
