@@ -97,7 +97,10 @@ fn check_replacement(old: &ViewDescriptor, new: &ViewDescriptor) -> Result<()> {
             let what = format!("cannot change collation of view column \"{}\"", was.name);
             return Err(SqlError::new("42P16", what));
         }
-        if was.ty != is.ty {
+        // Earlier releases recorded the base type for COALESCE, CASE and UNION over a domain.
+        let gains_domain = was.ty.domain.is_none()
+            && was.ty == datum::ColumnType::new(is.ty.ty.clone(), is.ty.typmod);
+        if was.ty != is.ty && !gains_domain {
             let what = format!(
                 "cannot change data type of view column \"{}\" from {} to {}",
                 was.name,

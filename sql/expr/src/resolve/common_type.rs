@@ -5,8 +5,10 @@ use super::candidate::can_coerce;
 use crate::cast::CoercionContext;
 use crate::error::Result;
 use crate::tree::Expr;
+use datum::defined::Domain;
 use datum::{ColumnType, SqlType};
 use sql_error::SqlError;
+use std::sync::Arc;
 
 /// The common type, or the two types that have none.
 fn select_or_conflict(types: &[SqlType]) -> Result<SqlType, (SqlType, SqlType, usize)> {
@@ -38,7 +40,7 @@ pub(super) fn select(types: &[SqlType]) -> Option<SqlType> {
 
 impl Resolver<'_> {
     /// The type that all of these expressions are to be brought to; `construct` ("CASE", "UNION", …) begins the
-    /// error. The type modifier survives if all agree on it.
+    /// error. The type modifier and the domain survive if all agree on them.
     ///
     /// # Errors
     /// 42804 `CASE types integer and text cannot be matched`.
@@ -52,7 +54,8 @@ impl Resolver<'_> {
             ))
             .at(exprs[index].position())
         })?;
-        Ok(ColumnType::new(ty.clone(), common_typmod(&ty, exprs)))
+        let domain = common_domain(exprs.iter().map(|expr| expr.ty()));
+        Ok(ColumnType { domain, ..ColumnType::new(ty.clone(), common_typmod(&ty, exprs)) })
     }
 
     /// Types alone, for set operations whose branches are bound already.
@@ -67,7 +70,8 @@ impl Resolver<'_> {
         })?;
         let first = types.first().map_or(-1, |ty| ty.typmod);
         let same = types.iter().all(|own| own.ty == ty && own.typmod == first);
-        Ok(ColumnType::new(ty, if same { first } else { -1 }))
+        let domain = common_domain(types.iter());
+        Ok(ColumnType { domain, ..ColumnType::new(ty, if same { first } else { -1 }) })
     }
 
     /// Brings one branch to the common type.
@@ -85,6 +89,21 @@ impl Resolver<'_> {
         }
         self.coerce(expr, to, CoercionContext::Implicit)
     }
+}
+
+/// Domains over arrays that differ may still agree on the domain of their elements.
+fn common_domain<'t>(types: impl Iterator<Item = &'t ColumnType> + Clone) -> Option<Arc<Domain>> {
+    let agreed = |level: fn(&ColumnType) -> &ColumnType| {
+        let mut types = types.clone().map(level);
+        let first = types.next()?;
+        let domain = first.domain.as_ref()?;
+        types.all(|own| own.oid() == first.oid()).then(|| domain.clone())
+    };
+    agreed(|ty| ty).or_else(|| agreed(below_domains))
+}
+
+fn below_domains(ty: &ColumnType) -> &ColumnType {
+    ty.own_domain().map_or(ty, |domain| below_domains(&domain.base))
 }
 
 fn common_typmod(ty: &SqlType, exprs: &[&Expr]) -> i32 {

@@ -285,8 +285,9 @@ impl Resolver<'_> {
                 .at(position));
         }
         let (elements, ty) = self.unify("ARRAY", elements)?;
-        let array = SqlType::array_of(ty.ty.clone());
-        Ok(Expr::Array { elements, ty: ColumnType::new(array, ty.typmod) })
+        // The values of a domain over an array become dimensions of a plain array.
+        let domain = ty.domain.clone().filter(|_| !(ty.ty.is_array() && ty.own_domain().is_some()));
+        Ok(Expr::Array { elements, ty: ColumnType { domain, ..ty.array() } })
     }
 
     /// `ARRAY[]::int[]`.

@@ -497,7 +497,34 @@ pub(crate) fn choose(
 ) -> Result<Option<Placement>> {
     let built_in = routines.first().filter(|_| built_ins.is_some()).map(|own| own.name.as_str());
     let name = built_in.unwrap_or(name);
-    Resolver::choose_overload(name, &overloads(routines), built_ins, args, options)
+    Resolver::choose_overload(name, &overloads(routines), built_ins, args, options).or_else(
+        |error| {
+            let has_built_in = built_ins.is_some() && Resolver::exists(name);
+            let is_positional = !options.variadic && options.names.iter().all(Option::is_none);
+            let chosen =
+                choose_by_domains(routines, args).filter(|_| is_positional && !has_built_in);
+            chosen.map(Some).ok_or(error)
+        },
+    )
+}
+
+/// Overloads that differ only in domains look alike to the resolver. A call means the one that has the types of its
+/// arguments, or else the one that has their base types.
+fn choose_by_domains(routines: &[&Arc<RoutineDescriptor>], args: &[Expr]) -> Option<Placement> {
+    // With defaults or VARIADIC, a call can be ambiguous for another reason.
+    let is_optional =
+        |own: &Parameter| own.default.is_some() || own.mode == ParameterMode::Variadic;
+    if routines.iter().any(|routine| passed(routine).any(is_optional)) {
+        return None;
+    }
+    let with_types = |oid_of: fn(&Expr) -> u32| {
+        routines
+            .iter()
+            .position(|routine| passed(routine).map(|own| own.ty.oid()).eq(args.iter().map(oid_of)))
+    };
+    let overload =
+        with_types(|arg| arg.ty().oid()).or_else(|| with_types(|arg| arg.sql_type().oid()))?;
+    Some(Placement { overload, parameters: (0..args.len()).collect(), collects: false })
 }
 
 /// `routines` are in the order of the search path.
