@@ -180,6 +180,8 @@ pub struct TriggerCall {
     /// `INSERT`, `UPDATE`, `DELETE` or `TRUNCATE`.
     pub operation: &'static str,
     pub is_for_row: bool,
+    /// What it adds to `pg_trigger_depth()`. The action of a foreign key counts as a trigger around it, as in PostgreSQL.
+    pub depth: u32,
     /// The catalog by which its rows were made.
     pub made_by: Arc<Catalog>,
     /// The relation's columns, by ordinal.

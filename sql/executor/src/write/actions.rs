@@ -107,7 +107,10 @@ impl Effects {
             }
             ForeignKeyAction::Cascade if changed.new.is_none() => {
                 let ctx = &self.as_owner_of_children(&root.table, changed, ctx);
-                self.delete_children(&root, &children, found, ctx).await
+                self.is_in_action = true;
+                let deleted = self.delete_children(&root, &children, found, ctx).await;
+                self.is_in_action = false;
+                deleted
             }
             ForeignKeyAction::Cascade
             | ForeignKeyAction::SetNull
@@ -134,8 +137,11 @@ impl Effects {
                     None if !key.set_on_delete.is_empty() => key.set_on_delete.clone(),
                     _ => (0..columns.len()).collect(),
                 };
-                let some_stay =
-                    self.update_children(&root, &children, found, &set, &value, ctx).await?;
+                self.is_in_action = true;
+                let updated =
+                    self.update_children(&root, &children, found, &set, &value, ctx).await;
+                self.is_in_action = false;
+                let some_stay = updated?;
                 // A default that is the very key that goes changes nothing, so no other check would notice.
                 if action == ForeignKeyAction::SetDefault
                     && some_stay

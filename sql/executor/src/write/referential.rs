@@ -59,6 +59,8 @@ pub struct Effects {
     pub(super) without_actions: bool,
     /// While a cascade changes the table of an owner that the statement's role does not trust: that owner.
     pub(super) stranger: Option<Delegate>,
+    /// The action of a foreign key is changing rows.
+    pub(super) is_in_action: bool,
     /// No check waits for the transaction's end.
     at_once: bool,
     /// Counts `missing`, `queue` and the transition tables.

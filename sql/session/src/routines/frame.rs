@@ -98,11 +98,11 @@ impl<'s> Body<'s> {
     /// 40001 if the rows of `call` no longer fit their relation.
     pub fn become_trigger(&mut self, call: &TriggerCall) -> SqlResult<()> {
         let (made_by, tables) = (call.made_by.clone(), call.transition_tables.clone());
-        let transition = Transition { relation: call.relation, made_by, tables };
+        let transition = Transition { relation: call.relation, depth: call.depth, made_by, tables };
         if call.is_for_row {
             transition.check_row_types(&self.facts.scope.catalog)?;
         }
-        self.session.core.trigger_depth.fetch_add(1, Ordering::Relaxed);
+        self.session.core.trigger_depth.fetch_add(call.depth, Ordering::Relaxed);
         self.frame().trigger = Some(transition);
         Ok(())
     }
@@ -242,8 +242,8 @@ impl Drop for Entered<'_> {
     fn drop(&mut self) {
         let session = &mut *self.session;
         let frame = session.routines.frames.pop().expect("entering has pushed a frame");
-        if frame.trigger.is_some() {
-            session.core.trigger_depth.fetch_sub(1, Ordering::Relaxed);
+        if let Some(trigger) = &frame.trigger {
+            session.core.trigger_depth.fetch_sub(trigger.depth, Ordering::Relaxed);
         }
         if let (Some(state), Some(kv)) =
             (frame.caller.and_then(|caller| caller.state), &session.txn.kv)

@@ -141,6 +141,8 @@ pub(crate) type View = (StatementState, Arc<Catalog>);
 
 pub(crate) struct Transition {
     pub relation: Oid,
+    /// What the trigger has added to `pg_trigger_depth()`.
+    pub depth: u32,
     pub made_by: Arc<Catalog>,
     pub tables: Vec<(String, Arc<Vec<Row>>)>,
 }

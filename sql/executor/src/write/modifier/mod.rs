@@ -181,7 +181,12 @@ impl<'a> Modifier<'a> {
     /// Fires the BEFORE statement triggers.
     pub async fn begin(&mut self) -> SqlResult<()> {
         if self.has_triggers {
-            let triggers = Triggers { ctx: self.ctx, code: &self.root, assigned: &self.assigned };
+            let triggers = Triggers {
+                ctx: self.ctx,
+                code: &self.root,
+                assigned: &self.assigned,
+                is_in_action: self.effects.is_in_action,
+            };
             for operation in self.operations {
                 Box::pin(triggers.begin(*operation, self.effects)).await?;
             }
@@ -193,7 +198,12 @@ impl<'a> Modifier<'a> {
     pub async fn end(&mut self) -> SqlResult<()> {
         self.put_postponed().await?;
         if self.has_triggers {
-            let triggers = Triggers { ctx: self.ctx, code: &self.root, assigned: &self.assigned };
+            let triggers = Triggers {
+                ctx: self.ctx,
+                code: &self.root,
+                assigned: &self.assigned,
+                is_in_action: self.effects.is_in_action,
+            };
             for operation in self.operations.iter().rev() {
                 Box::pin(triggers.end(*operation, self.effects)).await?;
             }
@@ -245,7 +255,12 @@ impl<'a> Modifier<'a> {
     /// Fires the BEFORE or INSTEAD OF triggers of a row of `leaf`. `false`: one has skipped it.
     async fn before(&self, leaf: &Arc<TableCode>, event: &mut Event) -> SqlResult<bool> {
         let timing = if self.instead { TriggerTiming::InsteadOf } else { TriggerTiming::Before };
-        let triggers = Triggers { ctx: self.ctx, code: leaf, assigned: &self.assigned };
+        let triggers = Triggers {
+            ctx: self.ctx,
+            code: leaf,
+            assigned: &self.assigned,
+            is_in_action: self.effects.is_in_action,
+        };
         Ok(!self.has_triggers || triggers.fire_for_row(timing, event).await?)
     }
 
@@ -276,7 +291,12 @@ impl<'a> Modifier<'a> {
         event: Event,
         actions: usize,
     ) -> SqlResult<()> {
-        let triggers = Triggers { ctx: self.ctx, code: leaf, assigned: &self.assigned };
+        let triggers = Triggers {
+            ctx: self.ctx,
+            code: leaf,
+            assigned: &self.assigned,
+            is_in_action: self.effects.is_in_action,
+        };
         triggers.queue(event, actions, self.effects).await
     }
 

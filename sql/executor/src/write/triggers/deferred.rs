@@ -27,7 +27,7 @@ pub async fn fire_deferred(ctx: &ExecContext, constraints: Option<&[Oid]>) -> Sq
             let code = ctx.code(table)?;
             let as_queued = context_for(queued_by, ctx);
             let ctx = as_queued.as_deref().unwrap_or(ctx);
-            let triggers = Triggers { ctx, code: &code, assigned: &[] };
+            let triggers = Triggers { ctx, code: &code, assigned: &[], is_in_action: false };
             triggers.call_with_rows_of(made_by, trigger, Event::clone(&event), Vec::new()).await?;
         }
     }

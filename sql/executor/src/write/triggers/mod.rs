@@ -34,7 +34,7 @@ pub async fn fire_truncate(
         return Ok(());
     }
     let code = ctx.code(table)?;
-    let triggers = Triggers { ctx, code: &code, assigned: &[] };
+    let triggers = Triggers { ctx, code: &code, assigned: &[], is_in_action: false };
     triggers.fire_for_statement(timing, TriggerEvent::Truncate).await
 }
 
@@ -45,6 +45,8 @@ pub(super) struct Triggers<'a> {
     pub code: &'a Arc<TableCode>,
     /// The names of the columns that the statement assigns.
     pub assigned: &'a [String],
+    /// The action of a foreign key makes the change.
+    pub is_in_action: bool,
 }
 
 impl Triggers<'_> {
@@ -123,6 +125,7 @@ impl Triggers<'_> {
             timing: trigger.timing.sql(),
             operation: event.operation.sql(),
             is_for_row: trigger.for_each_row,
+            depth: 1 + u32::from(self.is_in_action),
             made_by,
             old: event.old,
             new: event.new,

@@ -176,7 +176,7 @@ impl Effects {
             tables.extend(trigger.new_table.clone().zip(command.new.clone()));
             command.is_closed |= !tables.is_empty();
         }
-        let triggers = Triggers { ctx, code: &code, assigned: &[] };
+        let triggers = Triggers { ctx, code: &code, assigned: &[], is_in_action: false };
         triggers.call(trigger, Arc::unwrap_or_clone(event), tables).await.map(drop)
     }
 }
