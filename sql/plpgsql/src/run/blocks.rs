@@ -35,7 +35,10 @@ impl<'a> Frame<'a> {
                 return Box::pin(self.assign_record(declaration.variable, default)).await;
             }
             Some(default) => self.evaluate(default).await?,
-            None if variable.cursor.is_some() => (Datum::text(&variable.name), variable.ty.clone()),
+            None if variable.cursor.is_some() => {
+                self.open_bound_cursors.remove(&declaration.variable);
+                (Datum::text(&variable.name), variable.ty.clone())
+            }
             None => (Datum::Null, SqlType::Text.into()),
         };
         self.assign(declaration.variable, value, &ty).await

@@ -4,7 +4,7 @@ use super::Frame;
 use super::context::within;
 use crate::ast::{CursorCall, Direction, Query, Sql, Targets, VariableId};
 use crate::parse::declare_cursor;
-use datum::{Datum, SqlType};
+use datum::{Datum, PgVersion, SqlType};
 use executor::nested::{Executed, NestedPlan};
 use plan::FetchPlan;
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -71,7 +71,24 @@ impl Frame<'_> {
             self.program.variables[cursor].check_assignable()?;
         }
         self.publish(Some(context));
-        let name = self.host.open_cursor(name, plan, values).await?;
+        let variable = &self.program.variables[cursor];
+        let is_named_by_default = variable.cursor.is_some() && name == Some(&*variable.name);
+        let name = match self.host.open_cursor(name, plan, values).await {
+            // PostgreSQL 18 gives each bound cursor a new name. Programs of earlier releases rely on the variable's, so a
+            // cursor gets another only if a caller has taken that.
+            Err(error)
+                if error.sqlstate == sqlstate::DUPLICATE_CURSOR
+                    && is_named_by_default
+                    && !self.open_bound_cursors.contains(&cursor)
+                    && self.host.eval().types.version == PgVersion::V18 =>
+            {
+                self.host.open_cursor(None, plan, values).await?
+            }
+            opened => opened?,
+        };
+        if is_named_by_default {
+            self.open_bound_cursors.insert(cursor);
+        }
         self.values.set(cursor, Datum::text(name))
     }
 
@@ -112,6 +129,7 @@ impl Frame<'_> {
                 format!("cannot drop pinned portal \"{name}\""),
             ));
         }
+        self.open_bound_cursors.remove(&cursor);
         self.host.close_cursor(&name)
     }
 
@@ -169,6 +187,7 @@ impl Frame<'_> {
         if !cursor.is_held {
             self.host.close_cursor(&cursor.name)?;
         }
+        self.open_bound_cursors.remove(&variable);
         self.values.set(variable, cursor.variable_before)
     }
 }

@@ -33,7 +33,7 @@ use futures::future::BoxFuture;
 use plan::stack::Deep;
 use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult, sqlstate};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use values::Values;
 
@@ -60,6 +60,8 @@ pub(super) struct Frame<'a> {
     /// The error whose handler is running.
     caught: Option<SqlError>,
     loop_cursors: Vec<cursors::LoopCursor>,
+    /// The bound cursors that this call has opened since their declarations, and not closed.
+    open_bound_cursors: BTreeSet<VariableId>,
     /// Read from the settings at the first SELECT INTO.
     too_many_rows: Option<ExtraCheck>,
     /// `None` while an error is on its way out that already has this frame's CONTEXT line.
@@ -98,6 +100,7 @@ impl<'a> Frame<'a> {
             results_memory: Kept::new(),
             caught: None,
             loop_cursors: Vec::new(),
+            open_bound_cursors: BTreeSet::new(),
             too_many_rows: None,
             location: None,
             stack_entry,
