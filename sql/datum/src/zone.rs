@@ -4,6 +4,7 @@
 //! `SET timezone` and `AT TIME ZONE` with bare offsets in strings: `<+02>-02`; `'UTC+2'` is **west**.
 
 mod abbreviation;
+mod history;
 mod posix;
 
 use crate::Result;

@@ -193,6 +193,8 @@ struct Reader<'a> {
     zone: Option<TimeZone>,
     /// The zone was given in letters only, as abbreviations are.
     is_zone_short: bool,
+    /// The zone was given as an abbreviation that the session's zone has gone by.
+    own_abbreviation: Option<String>,
     special: Option<Special>,
     julian_next: bool,
     time_next: bool,
@@ -208,7 +210,15 @@ impl Literal {
         for token in tokens(input, type_name)? {
             reader.take(token, ctx)?;
         }
-        reader.finish()
+        let abbreviation = reader.own_abbreviation.take();
+        let mut literal = reader.finish()?;
+        if let Some(abbreviation) = abbreviation {
+            let midnight = literal.date.map_or(ctx.now, |days| days.saturating_mul(MICROS_PER_DAY));
+            let local = midnight.saturating_add(literal.date.and(literal.time).unwrap_or(0));
+            literal.zone =
+                ctx.timezone.offset_of_abbreviation(&abbreviation, local).map(TimeZone::Fixed);
+        }
+        Ok(literal)
     }
 
     fn time_of_day(&self, ctx: &TypeContext) -> Option<i64> {
@@ -538,6 +548,13 @@ impl Reader<'_> {
             return Err(self.bad());
         }
         self.is_zone_short = word.bytes().all(|byte| byte.is_ascii_alphabetic());
+        if ctx.version == crate::PgVersion::V18
+            && let Some(offset) = ctx.timezone.offset_of_abbreviation(word, ctx.now)
+        {
+            (self.zone, self.own_abbreviation) =
+                (Some(TimeZone::Fixed(offset)), Some(word.to_owned()));
+            return Ok(());
+        }
         self.zone = Some(match TimeZone::lookup_abbreviation_first(word) {
             Some(zone) => zone,
             None if word.contains('/') => {

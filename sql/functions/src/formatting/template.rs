@@ -25,6 +25,8 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
     let mut pieces: Vec<Piece> = Vec::new();
     let mut rest = template;
     let mut fill = true;
+    // `TM` asks for translated names, which are not padded.
+    let mut is_translated = false;
     'next: while let Some(first) = rest.chars().next() {
         metering::step();
         if let Some(after) = rest.strip_prefix("FM").or_else(|| rest.strip_prefix("fm")) {
@@ -38,6 +40,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
             .or_else(|| rest.strip_prefix("TM"))
             .or_else(|| rest.strip_prefix("tm").filter(|_| rest.len() > 2))
         {
+            is_translated = rest.starts_with(['T', 't']);
             rest = after;
             continue;
         }
@@ -57,8 +60,9 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
                 ordinal = Some(false);
                 rest = after;
             }
+            fill &= !(is_translated && is_name(key) && !key.eq_ignore_ascii_case("RM"));
             pieces.push(Piece::Field { key, fill, ordinal });
-            fill = true;
+            (fill, is_translated) = (true, false);
             continue 'next;
         }
         if first == '"' {
