@@ -59,6 +59,9 @@ pub struct TypeContext {
     pub is_xml_document: bool,
     #[serde(default)]
     pub version: PgVersion,
+    /// Some node may still run the previous release, and must not meet values that it would misread.
+    #[serde(default)]
+    pub is_upgrading: bool,
     /// Transaction start in microseconds since 1970 UTC: what `'now'`, `'today'` and friends read.
     pub now: i64,
 }
@@ -73,8 +76,16 @@ impl Default for TypeContext {
             bytea_output: ByteaOutput::Hex,
             is_xml_document: false,
             version: PgVersion::V15,
+            is_upgrading: false,
             now: 0,
         }
+    }
+}
+
+impl TypeContext {
+    /// Whether an infinite interval may be made from a text or from other types. PostgreSQL 15 has none.
+    pub fn has_infinite_intervals(&self) -> bool {
+        self.version == PgVersion::V18 && !self.is_upgrading
     }
 }
 

@@ -1,5 +1,5 @@
 //! PostgreSQL's interval: months, days and microseconds kept apart, compared as if a month had 30 days
-//! and a day 24 hours.
+//! and a day 24 hours. The largest and the smallest value stand for the infinities, as in PostgreSQL.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
@@ -24,6 +24,26 @@ pub struct Interval {
 impl Interval {
     pub const ZERO: Interval = Interval { months: 0, days: 0, micros: 0 };
 
+    pub const INFINITY: Interval = Interval::new(i32::MAX, i32::MAX, i64::MAX);
+    pub const NEG_INFINITY: Interval = Interval::new(i32::MIN, i32::MIN, i64::MIN);
+
+    pub fn infinity(is_positive: bool) -> Self {
+        if is_positive { Self::INFINITY } else { Self::NEG_INFINITY }
+    }
+
+    pub fn is_infinite(&self) -> bool {
+        matches!(self.months, i32::MAX | i32::MIN)
+            && [Self::INFINITY, Self::NEG_INFINITY].contains(self)
+    }
+
+    /// For the result of finite operands.
+    ///
+    /// # Errors
+    /// 22008 if it has the representation of an infinity.
+    pub fn finite(self) -> Result<Self> {
+        if self.is_infinite() { Err(SqlError::out_of_range("interval")) } else { Ok(self) }
+    }
+
     pub const fn new(months: i32, days: i32, micros: i64) -> Self {
         Self { months, days, micros }
     }
@@ -35,6 +55,12 @@ impl Interval {
     }
 
     pub fn checked_add(self, other: Self) -> Result<Self> {
+        match (self.is_infinite(), other.is_infinite()) {
+            (true, true) if self != other => return Err(SqlError::out_of_range("interval")),
+            (true, _) => return Ok(self),
+            (false, true) => return Ok(other),
+            (false, false) => {}
+        }
         let sum = || {
             Some(Self {
                 months: self.months.checked_add(other.months)?,
@@ -42,10 +68,16 @@ impl Interval {
                 micros: self.micros.checked_add(other.micros)?,
             })
         };
-        sum().ok_or_else(|| SqlError::out_of_range("interval"))
+        sum().ok_or_else(|| SqlError::out_of_range("interval"))?.finite()
     }
 
     pub fn checked_sub(self, other: Self) -> Result<Self> {
+        if other.is_infinite() {
+            return self.checked_add(Self::infinity(other.months < 0));
+        }
+        if self.is_infinite() {
+            return Ok(self);
+        }
         let difference = || {
             Some(Self {
                 months: self.months.checked_sub(other.months)?,
@@ -53,7 +85,7 @@ impl Interval {
                 micros: self.micros.checked_sub(other.micros)?,
             })
         };
-        difference().ok_or_else(|| SqlError::out_of_range("interval"))
+        difference().ok_or_else(|| SqlError::out_of_range("interval"))?.finite()
     }
 
     pub fn checked_neg(self) -> Result<Self> {
@@ -62,6 +94,9 @@ impl Interval {
 
     /// `interval * float8`: fractions of a month become days, fractions of a day become time.
     pub fn checked_mul(self, factor: f64) -> Result<Self> {
+        if self.is_infinite() || factor.is_infinite() {
+            return Self::infinity_of_sign(self.span_micros().signum() as f64 * factor);
+        }
         self.scaled(|v| v * factor)
     }
 
@@ -70,7 +105,17 @@ impl Interval {
         if divisor == 0.0 {
             return Err(SqlError::division_by_zero());
         }
+        if self.is_infinite() {
+            return Self::infinity_of_sign(f64::from(self.months) / divisor);
+        }
         self.scaled(|v| v / divisor)
+    }
+
+    fn infinity_of_sign(number: f64) -> Result<Self> {
+        if number.is_nan() || number == 0.0 {
+            return Err(SqlError::out_of_range("interval"));
+        }
+        Ok(Self::infinity(number > 0.0))
     }
 
     fn scaled(self, scale: impl Fn(f64) -> f64) -> Result<Self> {
@@ -97,11 +142,14 @@ impl Interval {
         if !micros.is_finite() || micros < i64::MIN as f64 || micros >= i64::MAX as f64 {
             return Err(error());
         }
-        Ok(Self { months: months.trunc() as i32, days: whole_days, micros: micros as i64 })
+        Self { months: months.trunc() as i32, days: whole_days, micros: micros as i64 }.finite()
     }
 
     /// `justify_hours`: 24-hour periods become days.
     pub fn justify_hours(self) -> Result<Self> {
+        if self.is_infinite() {
+            return Ok(self);
+        }
         let error = || SqlError::out_of_range("interval");
         let carry = i32::try_from(self.micros / MICROS_PER_DAY).map_err(|_| error())?;
         let mut days = self.days.checked_add(carry).ok_or_else(error)?;
@@ -118,6 +166,9 @@ impl Interval {
 
     /// `justify_days`: 30-day periods become months.
     pub fn justify_days(self) -> Result<Self> {
+        if self.is_infinite() {
+            return Ok(self);
+        }
         let error = || SqlError::out_of_range("interval");
         let mut months = self.months.checked_add(self.days / 30).ok_or_else(error)?;
         let mut days = self.days % 30;
@@ -133,6 +184,9 @@ impl Interval {
 
     /// `justify_interval`: both, with one sign for all three fields.
     pub fn justify_interval(self) -> Result<Self> {
+        if self.is_infinite() {
+            return Ok(self);
+        }
         let error = || SqlError::out_of_range("interval");
         let mut days = i64::from(self.days) + self.micros / MICROS_PER_DAY;
         let mut micros = self.micros % MICROS_PER_DAY;

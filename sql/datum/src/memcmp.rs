@@ -458,15 +458,11 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
 /// An interval of this span: as days and time, or with months where the days would not fit.
 fn interval_of_span(span: i128) -> Option<Interval> {
     let day = i128::from(MICROS_PER_DAY);
-    let (mut days, micros) = (span / day, (span % day) as i64);
-    let mut months = 0;
-    if i32::try_from(days).is_err() {
-        months = days / 30;
-        // Months alone may not reach either; the days then take the rest.
-        months = months.clamp(i128::from(i32::MIN), i128::from(i32::MAX));
-        days -= months * 30;
-    }
-    Some(Interval { months: months as i32, days: i32::try_from(days).ok()?, micros })
+    let fitted = |count: i128| count.clamp(i32::MIN.into(), i32::MAX.into());
+    let months = if i32::try_from(span / day).is_ok() { 0 } else { fitted(span / day / 30) };
+    let days = fitted(span / day - months * 30);
+    let micros = i64::try_from(span - (months * 30 + days) * day).ok()?;
+    Some(Interval { months: months as i32, days: days as i32, micros })
 }
 
 fn decode_array(element: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {

@@ -34,11 +34,19 @@ pub fn parse(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     crate::input::guarded(input.len(), || parse_fitted(ty, input, ctx))
 }
 
+fn parse_interval(input: &str, typmod: i32, ctx: &TypeContext) -> Result<Datum> {
+    let interval = datetime::parse_interval_in(ctx.interval_style, input, typmod)?;
+    if interval.is_infinite() && !ctx.has_infinite_intervals() {
+        let message = format!("invalid input syntax for type interval: \"{input}\"");
+        return Err(SqlError::new(sqlstate::INVALID_DATETIME_FORMAT, message)
+            .with_hint("Infinite intervals need postgresql_version 18 and cluster version 9."));
+    }
+    Ok(Datum::Interval(interval))
+}
+
 fn parse_fitted(ty: &ColumnType, input: &str, ctx: &TypeContext) -> Result<Datum> {
     let datum = match &ty.ty {
-        SqlType::Interval => {
-            Datum::Interval(datetime::parse_interval_in(ctx.interval_style, input, ty.typmod)?)
-        }
+        SqlType::Interval => parse_interval(input, ty.typmod, ctx)?,
         SqlType::Array(element) => {
             // Elements are fitted one by one.
             let element = ColumnType::new((**element).clone(), ty.typmod);
@@ -79,9 +87,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         }
         SqlType::Timestamp => Datum::Timestamp(datetime::parse_timestamp(input, ctx)?),
         SqlType::Timestamptz => Datum::Timestamptz(datetime::parse_timestamptz(input, ctx)?),
-        SqlType::Interval => {
-            Datum::Interval(datetime::parse_interval_in(ctx.interval_style, input, -1)?)
-        }
+        SqlType::Interval => parse_interval(input, -1, ctx)?,
         SqlType::Uuid => Datum::Uuid(parse_uuid(input)?),
         SqlType::Json => {
             json::validate(input)?;

@@ -154,7 +154,27 @@ fn round_micros(micros: i64, ty: &ColumnType) -> i64 {
     }
 }
 
+/// Whether the name of a type could have given this modifier.
+pub fn is_valid(ty: &ColumnType) -> bool {
+    match ty.ty {
+        _ if ty.typmod == -1 => true,
+        SqlType::Varchar | SqlType::Bpchar => {
+            ty.length().is_some_and(|n| (1..=10 << 20).contains(&n))
+        }
+        SqlType::Bit | SqlType::Varbit => {
+            ty.bit_length().is_some_and(|n| (1..=crate::BitString::LENGTH_MAX).contains(&n))
+        }
+        SqlType::Numeric => ty.numeric_precision_scale().is_some_and(|(precision, scale)| {
+            (1..=1000).contains(&precision) && scale.abs() <= 1000
+        }),
+        _ => ty.seconds_precision().is_none_or(|precision| precision <= 6),
+    }
+}
+
 fn apply_interval(interval: Interval, ty: &ColumnType) -> Interval {
+    if interval.is_infinite() {
+        return interval;
+    }
     let Interval { months, days, micros } = interval;
     let mut cut = match interval_least_field(ty.typmod) {
         Some(IntervalField::Year) => Interval::new(months / 12 * 12, 0, 0),

@@ -686,6 +686,10 @@ fn to_time(value: &Datum, from: &SqlType, to: &SqlType, ctx: &EvalContext<'_>) -
             Datum::Timetz { micros: *t, offset: zone.offset_at_utc(ctx.transaction_timestamp()) }
         }
         (Datum::Timetz { micros, .. }, SqlType::Time) => Datum::Time(*micros),
+        (Datum::Interval(i), SqlType::Time) if i.is_infinite() => {
+            let message = "cannot convert infinite interval to time";
+            return Err(SqlError::new(sql_error::sqlstate::DATETIME_FIELD_OVERFLOW, message));
+        }
         (Datum::Interval(i), SqlType::Time) => Datum::Time(i.micros.rem_euclid(DAY)),
         (value, to) => return read_text(value, from, to, ctx),
     })

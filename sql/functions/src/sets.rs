@@ -168,6 +168,9 @@ fn series(
     if direction == 0 {
         return Err(zero_step());
     }
+    if step.is_infinite() {
+        return Err(SqlError::invalid_parameter("step size cannot be infinite"));
+    }
     let mut rows = Vec::new();
     let mut at = start;
     while if direction > 0 { at <= stop } else { at >= stop } {

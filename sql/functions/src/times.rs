@@ -1,6 +1,7 @@
 //! Functions on dates, times, timestamps and intervals, and the clock.
 
 use crate::args::{date, float8, int4, interval, mismatch, text, time, timestamp, timestamptz};
+use crate::operators::times::admitted;
 use datum::datetime::{
     self, MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND,
 };
@@ -144,7 +145,7 @@ fn register_zones(r: &mut Registry) {
             Ok(Datum::Bool(match &args[0] {
                 Datum::Timestamp(t) | Datum::Timestamptz(t) => !is_infinite(*t),
                 Datum::Date(d) => !datetime::is_date_infinite(*d),
-                _ => true,
+                other => !matches!(other, Datum::Interval(own) if own.is_infinite()),
             }))
         });
     }
@@ -167,6 +168,9 @@ fn zone_of(args: &[Datum]) -> Result<TimeZone> {
     match &args[0] {
         Datum::Text(name) => Ok(TimeZone::parse_abbreviation_first(name)?),
         Datum::Interval(i) => {
+            if i.is_infinite() {
+                return Err(SqlError::invalid_parameter("interval time zone must be finite"));
+            }
             if i.months != 0 || i.days != 0 {
                 return Err(SqlError::invalid_parameter(
                     "interval time zone must not include months or days",
@@ -324,24 +328,23 @@ fn make_interval(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
 }
 
 fn register_differences(r: &mut Registry) {
-    r.strict("age(timestamp, timestamp) interval", |args, _| {
-        Ok(Datum::Interval(datetime::age_timestamps(timestamp(args, 0)?, timestamp(args, 1)?)?))
+    r.strict("age(timestamp, timestamp) interval", |args, call| {
+        admitted(datetime::age_timestamps(timestamp(args, 0)?, timestamp(args, 1)?)?, call.ctx)
     });
     r.volatility(Volatility::Stable);
     r.strict("age(timestamptz, timestamptz) interval", |args, call| {
         let zone = &call.ctx.types.timezone;
-        Ok(Datum::Interval(datetime::age_timestamptz(
-            timestamptz(args, 0)?,
-            timestamptz(args, 1)?,
-            zone,
-        )?))
+        admitted(
+            datetime::age_timestamptz(timestamptz(args, 0)?, timestamptz(args, 1)?, zone)?,
+            call.ctx,
+        )
     });
     r.strict("age(timestamp) interval", |args, call| {
-        Ok(Datum::Interval(datetime::age_timestamps(midnight(call), timestamp(args, 0)?)?))
+        admitted(datetime::age_timestamps(midnight(call), timestamp(args, 0)?)?, call.ctx)
     });
     r.strict("age(timestamptz) interval", |args, call| {
         let local = utc_to_local(timestamptz(args, 0)?, call.ctx);
-        Ok(Datum::Interval(datetime::age_timestamps(midnight(call), local)?))
+        admitted(datetime::age_timestamps(midnight(call), local)?, call.ctx)
     });
     r.volatility(Volatility::Immutable);
 }

@@ -36,10 +36,27 @@ fn add_calendar(local: i64, interval: Interval) -> Result<i128> {
     Ok(days * i128::from(MICROS_PER_DAY) + i128::from(local.rem_euclid(MICROS_PER_DAY)))
 }
 
+/// The sum of a timestamp and an interval, one of which is infinite.
+fn infinite_sum(ts: i64, interval: Interval) -> Result<i64> {
+    if !interval.is_infinite() {
+        return Ok(ts);
+    }
+    let sum = if interval.months > 0 { TIMESTAMP_INFINITY } else { TIMESTAMP_NEG_INFINITY };
+    if is_timestamp_infinite(ts) && ts != sum {
+        return Err(SqlError::out_of_range("timestamp"));
+    }
+    Ok(sum)
+}
+
+/// The difference of two timestamps, one of which is infinite.
+fn infinite_difference(a: i64, b: i64) -> Result<Interval> {
+    if a == b { Err(SqlError::out_of_range("interval")) } else { Ok(Interval::infinity(a > b)) }
+}
+
 /// `timestamp + interval`.
 pub fn timestamp_add(ts: i64, interval: Interval) -> Result<i64> {
-    if is_timestamp_infinite(ts) {
-        return Ok(ts);
+    if is_timestamp_infinite(ts) || interval.is_infinite() {
+        return infinite_sum(ts, interval);
     }
     let moved = checked_timestamp(add_calendar(ts, interval)?)?;
     checked_timestamp(i128::from(moved) + i128::from(interval.micros))
@@ -51,8 +68,8 @@ pub fn timestamp_sub(ts: i64, interval: Interval) -> Result<i64> {
 
 /// `timestamptz + interval` in a session's zone.
 pub fn timestamptz_add(utc: i64, interval: Interval, zone: &TimeZone) -> Result<i64> {
-    if is_timestamp_infinite(utc) {
-        return Ok(utc);
+    if is_timestamp_infinite(utc) || interval.is_infinite() {
+        return infinite_sum(utc, interval);
     }
     let mut moved = utc;
     if interval.months != 0 || interval.days != 0 {
@@ -69,10 +86,7 @@ pub fn timestamptz_sub(utc: i64, interval: Interval, zone: &TimeZone) -> Result<
 /// `timestamp - timestamp`, also of timestamptz: days and time, no months.
 pub fn timestamp_diff(a: i64, b: i64) -> Result<Interval> {
     if is_timestamp_infinite(a) || is_timestamp_infinite(b) {
-        return Err(SqlError::new(
-            sqlstate::DATETIME_FIELD_OVERFLOW,
-            "cannot subtract infinite timestamps",
-        ));
+        return infinite_difference(a, b);
     }
     let micros = a.checked_sub(b).ok_or_else(|| SqlError::out_of_range("interval"))?;
     Interval::new(0, 0, micros).justify_hours()
@@ -125,15 +139,24 @@ pub fn timestamptz_to_timestamp(utc: i64, zone: &TimeZone) -> Result<i64> {
     checked_timestamp(i128::from(utc) + i128::from(offset) * i128::from(MICROS_PER_SECOND))
 }
 
-/// `time + interval`: only the interval's time counts, and the clock wraps.
-pub fn time_add_interval(time: i64, interval: Interval) -> i64 {
-    (i128::from(time) + i128::from(interval.micros)).rem_euclid(i128::from(MICROS_PER_DAY)) as i64
+/// `time + interval`, or `time - interval`: only the interval's time counts, and the clock wraps.
+pub fn shift_time(time: i64, interval: Interval, subtracts: bool) -> Result<i64> {
+    if interval.is_infinite() {
+        let message = if subtracts {
+            "cannot subtract infinite interval from time"
+        } else {
+            "cannot add infinite interval to time"
+        };
+        return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, message));
+    }
+    let by = interval.micros % MICROS_PER_DAY;
+    Ok((time + if subtracts { -by } else { by }).rem_euclid(MICROS_PER_DAY))
 }
 
 /// `age(a, b)`: the difference in years, months and days as a calendar reader counts it.
 pub fn age_timestamps(a: i64, b: i64) -> Result<Interval> {
     if is_timestamp_infinite(a) || is_timestamp_infinite(b) {
-        return Err(SqlError::out_of_range("timestamp"));
+        return infinite_difference(a, b);
     }
     let negative = a < b;
     let (late, early) = (Fields::from_timestamp(a.max(b)), Fields::from_timestamp(a.min(b)));
@@ -170,6 +193,12 @@ pub fn date_bin(stride: Interval, ts: i64, origin: i64) -> Result<i64> {
     }
     if is_timestamp_infinite(origin) {
         return Err(SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, "origin out of range"));
+    }
+    if stride.is_infinite() {
+        return Err(SqlError::new(
+            sqlstate::DATETIME_FIELD_OVERFLOW,
+            "timestamps cannot be binned into infinite intervals",
+        ));
     }
     if stride.months != 0 {
         return Err(SqlError::new(

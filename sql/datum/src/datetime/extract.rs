@@ -214,7 +214,7 @@ pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric
     let years = i64::from(interval.months / 12);
     let months = i64::from(interval.months % 12);
     let seconds_micros = interval.micros % (60 * MICROS_PER_SECOND);
-    Ok(match field {
+    let value = match field {
         Field::Microseconds => whole(seconds_micros),
         Field::Milliseconds => Some(Numeric::new(i128::from(seconds_micros), 3)),
         Field::Second => Some(Numeric::new(i128::from(seconds_micros), 6)),
@@ -246,6 +246,12 @@ pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric
         | Field::TimezoneMinute => {
             return Err(Field::not_supported(&name.to_ascii_lowercase(), &SqlType::Interval));
         }
+    };
+    Ok(match field {
+        _ if !interval.is_infinite() => value,
+        // The hours and the days of an interval do not wrap around.
+        Field::Hour | Field::Day => of_infinity(Field::Epoch, interval.months > 0),
+        _ => of_infinity(field, interval.months > 0),
     })
 }
 

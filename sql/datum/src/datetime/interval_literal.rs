@@ -18,8 +18,9 @@ pub fn parse_interval(input: &str, typmod: i32) -> Result<Interval> {
 pub fn parse_interval_in(style: IntervalStyle, input: &str, typmod: i32) -> Result<Interval> {
     let bad = || super::literal::bad_format("interval", input);
     let text = input.trim_blanks();
-    if text.trim_start_matches(['+', '-']).eq_ignore_ascii_case("infinity") {
-        return Err(bad().with_hint("Infinite intervals are not supported."));
+    if text.strip_prefix(['+', '-']).unwrap_or(text).trim_blanks().eq_ignore_ascii_case("infinity")
+    {
+        return Ok(Interval::infinity(!text.starts_with('-')));
     }
     let sum = if let Some(iso) = text.strip_prefix(['P', 'p']) {
         iso_8601(iso)

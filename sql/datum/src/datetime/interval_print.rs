@@ -51,6 +51,9 @@ impl Parts {
 }
 
 pub fn format_interval(interval: Interval, ctx: &TypeContext, out: &mut String) {
+    if interval.is_infinite() {
+        return out.push_str(if interval.months > 0 { "infinity" } else { "-infinity" });
+    }
     let parts = Parts::of(interval);
     match ctx.interval_style {
         IntervalStyle::Postgres => postgres(&parts, out),

@@ -24,7 +24,7 @@ pub use crate::calendar::{
 };
 pub use arithmetic::{
     add_months, age_timestamps, age_timestamptz, date_add_days, date_bin, date_to_timestamp,
-    time_add_interval, timestamp_add, timestamp_diff, timestamp_sub, timestamp_to_date,
+    shift_time, timestamp_add, timestamp_diff, timestamp_sub, timestamp_to_date,
     timestamp_to_timestamptz, timestamptz_add, timestamptz_sub, timestamptz_to_timestamp,
 };
 pub use extract::{

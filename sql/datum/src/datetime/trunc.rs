@@ -75,7 +75,7 @@ pub fn date_trunc_interval(unit: &str, interval: Interval) -> Result<Interval> {
     let Interval { months, days, micros } = interval;
     let to_months = |unit: i32| Interval::new(months / unit * unit, 0, 0);
     let to_micros = |unit: i64| Interval::new(months, days, micros / unit * unit);
-    Ok(match field {
+    let cut = match field {
         Field::Microseconds => interval,
         Field::Milliseconds => to_micros(1000),
         Field::Second => to_micros(MICROS_PER_SECOND),
@@ -106,7 +106,8 @@ pub fn date_trunc_interval(unit: &str, interval: Interval) -> Result<Interval> {
         Field::Timezone | Field::TimezoneHour | Field::TimezoneMinute => {
             return Err(Field::not_supported(&unit.to_ascii_lowercase(), &SqlType::Interval));
         }
-    })
+    };
+    Ok(if interval.is_infinite() { interval } else { cut })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use datum::datetime::{
     date_to_timestamp, timestamp_add, timestamp_sub, timestamptz_add, timestamptz_sub,
 };
-use datum::{Datum, Numeric, TimeZone};
+use datum::{Datum, Interval, Numeric, TimeZone};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Ordering;
 
@@ -47,6 +47,10 @@ impl Edge {
         let local = |at, by| if subtracts { timestamp_sub(at, by) } else { timestamp_add(at, by) };
         // An infinite key that is moved back by infinity reaches every number.
         let edge = match (key, offset) {
+            (_, Datum::Interval(by)) if by.is_infinite() => {
+                Some(Self::infinite(key, subtracts, is_lower))
+            }
+            (Datum::Interval(at), _) if at.is_infinite() => moved(0),
             (Datum::Date(day), Datum::Interval(by)) => {
                 Some(Self::Whole(local(date_to_timestamp(*day)?, *by)?.into()))
             }
@@ -74,6 +78,19 @@ impl Edge {
             }),
         };
         edge.ok_or_else(|| SqlError::internal("the offset of a RANGE frame does not fit its key"))
+    }
+
+    /// `key` moved by an infinite interval: the infinity of its type, or else beyond all of its values.
+    fn infinite(key: &Datum, subtracts: bool, is_lower: bool) -> Self {
+        let [least, greatest] = match key {
+            Datum::Interval(_) => {
+                [Interval::NEG_INFINITY, Interval::INFINITY].map(|own| own.span_micros())
+            }
+            _ => [i64::MIN, i64::MAX].map(i128::from),
+        };
+        let is_moved_back = whole(key) == Some(if subtracts { greatest } else { least });
+        let is_least = if is_moved_back { is_lower } else { subtracts };
+        Self::Whole(if is_least { least } else { greatest })
     }
 
     /// How `key`, which is not NULL, compares with this edge.

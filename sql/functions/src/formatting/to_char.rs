@@ -29,6 +29,7 @@ pub(crate) fn register(r: &mut Registry) {
         }
     });
     r.strict("to_char(interval, text) text", |args, _| match &args[0] {
+        Datum::Interval(i) if i.is_infinite() => Ok(Datum::Null),
         Datum::Interval(i) => print(&Moment::of_interval(*i), text(args, 1)?),
         _ => crate::args::mismatch(args),
     });

@@ -2,10 +2,11 @@
 //! wall clock, hours on the instant.
 
 use crate::args::{date, float8, int4, interval, mismatch, time, timestamp, timestamptz};
-use datum::datetime::{self, MICROS_PER_DAY};
+use datum::datetime;
 use datum::{Datum, Interval};
 use expr::registry::Registry;
-use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
+use expr::{EvalContext, EvalResult, Invocation, Volatility};
+use sql_error::sqlstate;
 
 pub(super) fn register(r: &mut Registry) {
     register_dates(r);
@@ -71,8 +72,22 @@ fn add_to_timestamptz(t: i64, interval: Interval, ctx: &EvalContext<'_>) -> Eval
 }
 
 /// `timestamp - timestamp`: days and time, no months.
-fn difference(a: i64, b: i64) -> Result<Interval> {
-    datetime::timestamp_diff(a, b)
+fn difference(a: i64, b: i64, ctx: &EvalContext<'_>) -> EvalResult {
+    let is_infinite = datetime::is_timestamp_infinite(a) || datetime::is_timestamp_infinite(b);
+    if is_infinite && !ctx.types.has_infinite_intervals() {
+        let message = "cannot subtract infinite timestamps";
+        return Err(sql_error::SqlError::new(sqlstate::DATETIME_FIELD_OVERFLOW, message));
+    }
+    Ok(Datum::Interval(datetime::timestamp_diff(a, b)?))
+}
+
+/// A computed interval, which may be infinite only where the session has such values.
+pub(crate) fn admitted(interval: Interval, ctx: &EvalContext<'_>) -> EvalResult {
+    Ok(Datum::Interval(if ctx.types.has_infinite_intervals() {
+        interval
+    } else {
+        interval.finite()?
+    }))
 }
 
 fn register_timestamps(r: &mut Registry) {
@@ -85,11 +100,11 @@ fn register_timestamps(r: &mut Registry) {
     r.operator("timestamp - interval timestamp", |args, _| {
         Ok(Datum::Timestamp(datetime::timestamp_sub(timestamp(args, 0)?, interval(args, 1)?)?))
     });
-    r.operator("timestamp - timestamp interval", |args, _| {
-        Ok(Datum::Interval(difference(timestamp(args, 0)?, timestamp(args, 1)?)?))
+    r.operator("timestamp - timestamp interval", |args, call| {
+        difference(timestamp(args, 0)?, timestamp(args, 1)?, call.ctx)
     });
-    r.operator("timestamptz - timestamptz interval", |args, _| {
-        Ok(Datum::Interval(difference(timestamptz(args, 0)?, timestamptz(args, 1)?)?))
+    r.operator("timestamptz - timestamptz interval", |args, call| {
+        difference(timestamptz(args, 0)?, timestamptz(args, 1)?, call.ctx)
     });
     r.volatility(Volatility::Stable);
     r.operator("timestamptz + interval timestamptz", |args, call| {
@@ -108,32 +123,27 @@ fn register_timestamps(r: &mut Registry) {
 
 fn register_times(r: &mut Registry) {
     r.operator("time + interval time", |args, _| {
-        Ok(Datum::Time(datetime::time_add_interval(time(args, 0)?, interval(args, 1)?)))
+        Ok(Datum::Time(datetime::shift_time(time(args, 0)?, interval(args, 1)?, false)?))
     });
     r.operator("interval + time time", |args, _| {
-        Ok(Datum::Time(datetime::time_add_interval(time(args, 1)?, interval(args, 0)?)))
+        Ok(Datum::Time(datetime::shift_time(time(args, 1)?, interval(args, 0)?, false)?))
     });
     r.operator("time - interval time", |args, _| {
-        let moved = i128::from(time(args, 0)?) - i128::from(interval(args, 1)?.micros);
-        Ok(Datum::Time(moved.rem_euclid(i128::from(MICROS_PER_DAY)) as i64))
+        Ok(Datum::Time(datetime::shift_time(time(args, 0)?, interval(args, 1)?, true)?))
     });
     r.operator("time - time interval", |args, _| {
         Ok(Datum::Interval(Interval::new(0, 0, time(args, 0)? - time(args, 1)?)))
     });
-    r.operator("timetz + interval timetz", |args, _| shift_timetz(&args[0], &args[1], 1));
-    r.operator("interval + timetz timetz", |args, _| shift_timetz(&args[1], &args[0], 1));
-    r.operator("timetz - interval timetz", |args, _| shift_timetz(&args[0], &args[1], -1));
+    r.operator("timetz + interval timetz", |args, _| shift_timetz(&args[0], &args[1], false));
+    r.operator("interval + timetz timetz", |args, _| shift_timetz(&args[1], &args[0], false));
+    r.operator("timetz - interval timetz", |args, _| shift_timetz(&args[0], &args[1], true));
 }
 
-fn shift_timetz(value: &Datum, by: &Datum, sign: i128) -> EvalResult {
+fn shift_timetz(value: &Datum, by: &Datum, subtracts: bool) -> EvalResult {
     let (Datum::Timetz { micros, offset }, Datum::Interval(by)) = (value, by) else {
         return mismatch(&[value.clone(), by.clone()]);
     };
-    let moved = i128::from(*micros) + sign * i128::from(by.micros);
-    Ok(Datum::Timetz {
-        micros: moved.rem_euclid(i128::from(MICROS_PER_DAY)) as i64,
-        offset: *offset,
-    })
+    Ok(Datum::Timetz { micros: datetime::shift_time(*micros, *by, subtracts)?, offset: *offset })
 }
 
 fn register_intervals(r: &mut Registry) {
@@ -146,11 +156,11 @@ fn register_intervals(r: &mut Registry) {
     r.operator("- interval interval", |args, _| {
         Ok(Datum::Interval(interval(args, 0)?.checked_neg()?))
     });
-    r.operator("interval * float8 interval", |args, _| {
-        Ok(Datum::Interval(interval(args, 0)?.checked_mul(float8(args, 1)?)?))
+    r.operator("interval * float8 interval", |args, call| {
+        admitted(interval(args, 0)?.checked_mul(float8(args, 1)?)?, call.ctx)
     });
-    r.operator("float8 * interval interval", |args, _| {
-        Ok(Datum::Interval(interval(args, 1)?.checked_mul(float8(args, 0)?)?))
+    r.operator("float8 * interval interval", |args, call| {
+        admitted(interval(args, 1)?.checked_mul(float8(args, 0)?)?, call.ctx)
     });
     r.operator("interval / float8 interval", |args, _| {
         Ok(Datum::Interval(interval(args, 0)?.checked_div(float8(args, 1)?)?))
@@ -196,7 +206,7 @@ fn spans_overlap(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         (Datum::Timestamp(t), Datum::Interval(i)) => add_to_timestamp(*t, *i),
         (Datum::Timestamptz(t), Datum::Interval(i)) => add_to_timestamptz(*t, *i, call.ctx),
         (Datum::Time(t), Datum::Interval(i)) => {
-            Ok(Datum::Time((t + i.micros % MICROS_PER_DAY).rem_euclid(MICROS_PER_DAY)))
+            datetime::shift_time(*t, *i, false).map(Datum::Time)
         }
         (_, Datum::Interval(_)) => Ok(Datum::Null),
         (_, end) => Ok(end.clone()),

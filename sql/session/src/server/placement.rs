@@ -34,6 +34,11 @@ impl Server {
         Ok(rules)
     }
 
+    /// Whether some node may still run the previous release.
+    pub(crate) fn is_upgrading(&self) -> bool {
+        !self.config.cluster_view.cluster_version().allows(core_domain::Feature::LateSql)
+    }
+
     /// # Errors
     /// 55000 while some node may not understand `feature`.
     pub fn require_feature(&self, feature: Feature) -> SqlResult<()> {

@@ -108,6 +108,9 @@ impl Session {
         counters: DatabaseCounters,
         is_stand_in: bool,
     ) -> Self {
+        if server.is_upgrading() {
+            core.settings.lock().set_upgrading(true);
+        }
         let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
         Self {
             server,
@@ -430,6 +433,10 @@ impl Session {
             let system = self.server.settings.current();
             self.system_version = system.cluster().version;
             self.core.settings.lock().follow(system);
+            self.renew_effective();
+        }
+        if self.effective.types.is_upgrading && !self.server.is_upgrading() {
+            self.core.settings.lock().set_upgrading(false);
             self.renew_effective();
         }
     }

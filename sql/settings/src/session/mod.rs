@@ -112,6 +112,8 @@ pub struct Settings {
     internal: Option<internal::Internal>,
     system: Arc<SystemSettings>,
     version: PgVersion,
+    /// For [`TypeContext::is_upgrading`].
+    is_upgrading: bool,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
     custom: BTreeMap<String, Slot>,
@@ -162,6 +164,7 @@ impl Settings {
             internal: None,
             system,
             version: PgVersion::V15,
+            is_upgrading: false,
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
@@ -213,6 +216,12 @@ impl Settings {
                 self.note_change(at);
             }
         }
+        self.recompute();
+    }
+
+    /// Says whether the cluster version is below that of this release.
+    pub fn set_upgrading(&mut self, is_upgrading: bool) {
+        self.is_upgrading = is_upgrading;
         self.recompute();
     }
 
@@ -533,6 +542,7 @@ impl Settings {
             },
             is_xml_document: position("xmloption").is_some_and(|at| text(at) == "document"),
             version: self.version,
+            is_upgrading: self.is_upgrading,
             now: 0,
         };
         let timeout =
