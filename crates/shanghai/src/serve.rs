@@ -176,6 +176,9 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
                 ("max_connections", budget.descriptors.clients.to_string()),
                 ("cache_memory", (budget.memory.block_cache >> 10).to_string()),
                 ("column_memory", (budget.memory.column_cache >> 10).to_string()),
+                ("data_directory", absolute(&config.data_dir).display().to_string()),
+                ("listen_addresses", config.sql_addr.ip().to_string()),
+                ("port", config.sql_addr.port().to_string()),
             ],
             limits: vec![("max_connections", budget.descriptors.clients_max as u64)],
             ..NodeSettings::default()
@@ -185,6 +188,10 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
         traces,
         raft: Default::default(),
     }
+}
+
+fn absolute(path: &std::path::Path) -> std::path::PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {

@@ -9,6 +9,14 @@ use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Checks `value` and answers the form that is kept.
 pub(super) fn normalise(spec: &Spec, value: &str, style: DateStyle) -> SqlResult<String> {
+    let kept = in_domain(spec, value, style)?;
+    if spec.has_one_value && !kept.eq_ignore_ascii_case(spec.default) {
+        return Err(invalid(spec, value).with_hint(format!("Available values: {}.", spec.default)));
+    }
+    Ok(kept)
+}
+
+fn in_domain(spec: &Spec, value: &str, style: DateStyle) -> SqlResult<String> {
     match spec.domain {
         Domain::Text => Ok(value.to_owned()),
         Domain::Bool => {
@@ -101,6 +109,7 @@ fn with_unit(number: i64, unit: Unit) -> String {
         Unit::Minutes => &[(1440, "d"), (60, "h"), (1, "min")],
         Unit::Bytes => &[(1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "kB"), (1, "B")],
         Unit::Kilobytes => &[(1 << 20, "GB"), (1 << 10, "MB"), (1, "kB")],
+        Unit::Megabytes => &[(1 << 10, "GB"), (1, "MB")],
         Unit::Blocks => &[(1 << 17, "GB"), (1 << 7, "MB"), (1, "")],
     };
     if unit == Unit::Blocks && number % (1 << 7) != 0 {
@@ -125,7 +134,7 @@ fn integer(spec: &Spec, value: &str, min: i64, max: i64, unit: Unit) -> SqlResul
             Unit::Milliseconds | Unit::Seconds | Unit::Minutes => error.with_hint(
                 "Valid units for this parameter are \"us\", \"ms\", \"s\", \"min\", \"h\", and \"d\".",
             ),
-            Unit::Bytes | Unit::Kilobytes | Unit::Blocks => error.with_hint(
+            Unit::Bytes | Unit::Kilobytes | Unit::Megabytes | Unit::Blocks => error.with_hint(
                 "Valid units for this parameter are \"B\", \"kB\", \"MB\", \"GB\", and \"TB\".",
             ),
         }
@@ -139,6 +148,7 @@ fn integer(spec: &Spec, value: &str, min: i64, max: i64, unit: Unit) -> SqlResul
             Unit::Minutes => " min",
             Unit::Bytes => " B",
             Unit::Kilobytes => " kB",
+            Unit::Megabytes => " MB",
             Unit::Blocks => " 8kB",
         };
         return Err(out_of_range(spec, &number.to_string(), unit, &min, &max));
@@ -156,7 +166,7 @@ fn factor(unit: Unit, suffix: &str) -> Option<f64> {
         Unit::Milliseconds => 1.0,
         Unit::Seconds => 1000.0,
         Unit::Minutes => 60_000.0,
-        Unit::Bytes | Unit::Kilobytes | Unit::Blocks => {
+        Unit::Bytes | Unit::Kilobytes | Unit::Megabytes | Unit::Blocks => {
             let bytes = match suffix {
                 "B" => 1.0,
                 "kB" => 1024.0,
@@ -168,6 +178,7 @@ fn factor(unit: Unit, suffix: &str) -> Option<f64> {
             let unit_bytes = match unit {
                 Unit::Bytes => 1.0,
                 Unit::Blocks => 8192.0,
+                Unit::Megabytes => 1_048_576.0,
                 _ => 1024.0,
             };
             return Some(bytes / unit_bytes);

@@ -1,21 +1,25 @@
-//! The settings that exist: names, defaults and domains as in PostgreSQL 15, plus ours.
+//! The settings that exist: names, defaults and domains as in PostgreSQL, plus ours.
 //!
 //! A setting that would change what the server does, and does not yet, is not listed with values
 //! other than the one that is true: `SET` to anything else is an error, or a warning where scripts set it.
 //! Those that only tune
 //! PostgreSQL's own planner are accepted and shown, as hints that we do not need.
 
+mod compatibility;
 mod spec;
 
+use compatibility::{FOR_SUPERUSERS, OF_SESSIONS, OF_THE_SERVER, amount};
 pub use spec::{Domain, Scope, Spec, Unit};
-use spec::{NO_EFFECT, fixed, ignored, node, reported, unused, user};
-use sql_error::SqlError;
+use spec::{NO_EFFECT, fixed, ignored, joined, node, reported, shown, unchangeable, unused, user};
+use sql_error::{SqlError, absent};
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
 const ONE_LOG: &str = "log_filter and log_min_duration_statement say what is logged";
+const OWN_SOCKET: &str = "a session cannot change its socket";
 const ONE_BUDGET: &str = "query_memory and transaction_memory limit the memory of statements";
 
 const MS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Milliseconds };
+const SECONDS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Seconds };
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
 const LISTS: Domain = Domain::Int { min: 1, max: 32_768, unit: Unit::None };
 const UNTIL_LIMIT: &str = "a search of a vector index goes on until its LIMIT is met";
@@ -38,7 +42,8 @@ pub(crate) const SERVER_VERSION_NUM: &str = "150008";
 pub fn is_for_superusers(setting: usize) -> bool {
     let name = SPECS[setting].name;
     SPECS[setting].scope == Scope::Session
-        && (name.starts_with("log_")
+        && (name.starts_with("log_") && name != "log_parameter_max_length_on_error"
+            || FOR_SUPERUSERS.contains(&name)
             || matches!(
                 name,
                 "admission_control"
@@ -76,7 +81,13 @@ pub mod at {
     pub const TRANSACTION_DEFERRABLE: usize = 21;
 }
 
-pub static SPECS: &[Spec] = &[
+pub static SPECS: &[Spec] = &joined::<{ OWN.len() + OF_SESSIONS.len() + OF_THE_SERVER.len() }>(&[
+    OWN,
+    OF_SESSIONS,
+    OF_THE_SERVER,
+]);
+
+const OWN: &[Spec] = &[
     user(
         "consistency",
         "strong",
@@ -196,20 +207,35 @@ pub static SPECS: &[Spec] = &[
         "Sets which PostgreSQL a new session is told of, and follows where the two conflict. A cluster founded before release 0.3 has 15.",
     ),
     reported(fixed("server_version", SERVER_VERSION, "Shows the server version.")),
-    fixed("server_version_num", SERVER_VERSION_NUM, "Shows the server version as an integer."),
+    shown(
+        "server_version_num",
+        SERVER_VERSION_NUM,
+        COUNT,
+        "Shows the server version as an integer.",
+    ),
     reported(fixed(
         "server_encoding",
         "UTF8",
         "Shows the server (database) character set encoding.",
     )),
-    reported(fixed("integer_datetimes", "on", "Shows whether datetimes are integer based.")),
-    reported(user(
+    reported(shown(
+        "integer_datetimes",
+        "on",
+        Domain::Bool,
+        "Shows whether datetimes are integer based.",
+    )),
+    reported(unchangeable(
         "standard_conforming_strings",
         "on",
-        Domain::Enum(&["on"]),
+        Domain::Bool,
         "Causes '...' strings to treat backslashes literally.",
     )),
-    reported(fixed("in_hot_standby", "off", "Shows whether hot standby is currently active.")),
+    reported(shown(
+        "in_hot_standby",
+        "off",
+        Domain::Bool,
+        "Shows whether hot standby is currently active.",
+    )),
     fixed("lc_collate", "C", "Shows the collation order locale."),
     fixed("lc_ctype", "C.UTF-8", "Shows the character classification and case conversion locale."),
     ignored(
@@ -233,29 +259,34 @@ pub static SPECS: &[Spec] = &[
         user("lc_time", "C", Domain::Text, "Sets the locale for formatting date and time values."),
         ONE_LOCALE,
     ),
-    fixed("block_size", "8192", "Shows the size of a disk block."),
-    fixed("max_identifier_length", "63", "Shows the maximum identifier length."),
-    fixed("max_index_keys", "32", "Shows the maximum number of index keys."),
+    shown("block_size", "8192", COUNT, "Shows the size of a disk block."),
+    shown("max_identifier_length", "63", COUNT, "Shows the maximum identifier length."),
+    shown("max_index_keys", "32", COUNT, "Shows the maximum number of index keys."),
     node(
         "max_prepared_transactions",
         "1000",
         Domain::Int { min: 0, max: 262_143, unit: Unit::None },
         "Sets the maximum number of prepared transactions in the cluster. 0 turns PREPARE TRANSACTION off.",
     ),
-    fixed("max_function_args", "100", "Shows the maximum number of function arguments."),
-    fixed("data_checksums", "on", "Shows whether data checksums are turned on."),
-    fixed("wal_level", "logical", "Shows that logical replication is available."),
-    fixed("fsync", "on", "Forces synchronization of updates to disk."),
+    shown("max_function_args", "100", COUNT, "Shows the maximum number of function arguments."),
+    shown("data_checksums", "on", Domain::Bool, "Shows whether data checksums are turned on."),
+    shown(
+        "wal_level",
+        "logical",
+        Domain::Enum(&["logical"]),
+        "Shows that logical replication is available.",
+    ),
+    shown("fsync", "on", Domain::Bool, "Forces synchronization of updates to disk."),
     unused(
         "synchronous_commit",
         "on",
         Domain::Enum(&["on", "remote_apply", "remote_write", "local", "off"]),
         "every commit waits until a majority has synced it",
     ),
-    user(
+    unchangeable(
         "default_tablespace",
         "",
-        Domain::Enum(&[""]),
+        Domain::Text,
         "Sets the default tablespace to create tables and indexes in.",
     ),
     fixed("temp_tablespaces", "", "Sets the tablespaces for temporary tables."),
@@ -265,10 +296,11 @@ pub static SPECS: &[Spec] = &[
         Domain::Enum(&["heap", "shanghai"]),
         "Sets the default table access method.",
     ),
-    fixed("ssl", "on", "Enables SSL connections."),
-    fixed(
+    shown("ssl", "on", Domain::Bool, "Enables SSL connections."),
+    shown(
         "password_encryption",
         "scram-sha-256",
+        Domain::Enum(&["scram-sha-256"]),
         "Chooses the algorithm for encrypting passwords.",
     ),
     user(
@@ -290,16 +322,16 @@ pub static SPECS: &[Spec] = &[
         "Sets the maximum allowed duration of any transaction within a session.",
     ),
     ignored(
-        user("tcp_keepalives_idle", "0", COUNT, "Time between issuing TCP keepalives."),
-        "a session cannot change its socket",
+        user("tcp_keepalives_idle", "0", SECONDS, "Time between issuing TCP keepalives."),
+        OWN_SOCKET,
     ),
     ignored(
-        user("tcp_keepalives_interval", "0", COUNT, "Time between TCP keepalive retransmits."),
-        "a session cannot change its socket",
+        user("tcp_keepalives_interval", "0", SECONDS, "Time between TCP keepalive retransmits."),
+        OWN_SOCKET,
     ),
     ignored(
         user("tcp_keepalives_count", "0", COUNT, "Maximum number of TCP keepalive retransmits."),
-        "a session cannot change its socket",
+        OWN_SOCKET,
     ),
     user("check_function_bodies", "on", Domain::Bool, "Checks routine bodies at CREATE time."),
     user(
@@ -388,17 +420,17 @@ pub static SPECS: &[Spec] = &[
         Domain::Enum(&["origin", "replica", "local"]),
         "Sets which triggers fire. With replica, ordinary triggers and foreign key checks do not.",
     ),
-    user("array_nulls", "on", Domain::Enum(&["on"]), "Enables input of NULL elements in arrays."),
-    user(
-        "transform_null_equals",
-        "off",
-        Domain::Enum(&["off"]),
-        "Treats expr=NULL as expr IS NULL.",
-    ),
+    unchangeable("array_nulls", "on", Domain::Bool, "Enables input of NULL elements in arrays."),
+    unchangeable("transform_null_equals", "off", Domain::Bool, "Treats expr=NULL as expr IS NULL."),
     user("synchronize_seqscans", "on", Domain::Bool, NO_EFFECT),
     unused("work_mem", "4096", MEMORY, ONE_BUDGET),
     unused("maintenance_work_mem", "65536", MEMORY, ONE_BUDGET),
-    user("temp_buffers", "1024", COUNT, NO_EFFECT),
+    user(
+        "temp_buffers",
+        "1024",
+        Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::Blocks },
+        NO_EFFECT,
+    ),
     user(
         "effective_cache_size",
         "524288",
@@ -456,7 +488,7 @@ pub static SPECS: &[Spec] = &[
     user("jit_above_cost", "100000", Domain::Real { min: -1.0, max: 1.797e308 }, NO_EFFECT),
     user("geqo_threshold", "12", COUNT, NO_EFFECT),
     user("geqo", "on", Domain::Bool, NO_EFFECT),
-    user("jit", "off", Domain::Enum(&["off"]), "There is no JIT compiler."),
+    unused("jit", "off", Domain::Bool, "there is no JIT compiler"),
     user("join_collapse_limit", "8", COUNT, NO_EFFECT),
     user("from_collapse_limit", "8", COUNT, NO_EFFECT),
     user(
@@ -643,21 +675,34 @@ pub static SPECS: &[Spec] = &[
         MS,
         "Sets how long a change feed waits for a sign of its consumer.",
     ),
-    fixed(
+    shown(
         "max_replication_slots",
         "100",
+        COUNT,
         "Shows the maximum number of replication slots in the cluster.",
     ),
-    fixed("max_wal_senders", "100", "Shows the maximum number of change feeds that run at once."),
-    fixed(
+    shown(
+        "max_wal_senders",
+        "100",
+        COUNT,
+        "Shows the maximum number of change feeds that run at once.",
+    ),
+    shown(
         "max_slot_wal_keep_size",
         "-1",
+        amount(Unit::Megabytes),
         "Shows that slots have no limit in bytes. They have slot_lag_max.",
     ),
-    fixed("wal_segment_size", "16MB", "Shows PostgreSQL's default, for its replication clients."),
-    fixed(
+    shown(
+        "wal_segment_size",
+        "16777216",
+        amount(Unit::Bytes),
+        "Shows PostgreSQL's default, for its replication clients.",
+    ),
+    shown(
         "data_directory_mode",
         "0700",
+        COUNT,
         "Shows the mode that replication clients give their files.",
     ),
     node(
@@ -891,7 +936,9 @@ pub fn position(name: &str) -> Option<usize> {
 }
 
 pub fn unrecognized(name: &str) -> SqlError {
-    SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
+    absent::refusal(absent::Kind::Setting, &name.to_ascii_lowercase()).unwrap_or_else(|| {
+        SqlError::new("42704", format!("unrecognized configuration parameter \"{name}\""))
+    })
 }
 
 pub(crate) fn not_changeable(name: &str) -> SqlError {

@@ -145,6 +145,9 @@ impl SystemSettings {
             }
         }
         own.fit_reserved_connections();
+        // Tools take it for the size of the cache.
+        let cache_blocks = own.number::<u64>("cache_memory") / 8;
+        own.values[known("shared_buffers")].0 = cache_blocks.to_string().into();
         Self { cluster, ..own }
     }
 

@@ -36,6 +36,7 @@ fn code(text: &str) -> String {
 
 fn values(at: usize, spec: &Spec) -> String {
     match spec.domain {
+        _ if spec.has_one_value || spec.group() == "fixed" => code(&display(at, spec.default)),
         Domain::Bool => "`on`, `off`".to_owned(),
         Domain::Enum(choices) => {
             choices.iter().map(|choice| code(choice)).collect::<Vec<_>>().join(", ")
@@ -68,6 +69,10 @@ fn reference() -> String {
             let _ = writeln!(page, "| `{name}` | {default} | {values} | {description} |");
         }
     }
+    let nominal = SPECS.iter().filter(|spec| spec.group() == "nominal");
+    let names = Vec::from_iter(nominal.map(|spec| code(spec.name)));
+    let about = "These describe parts of PostgreSQL that Shanghai does not have. They can only be shown, and most have PostgreSQL's default.";
+    let _ = write!(page, "\n## Shown for tools\n\n{about}\n\n{}\n", names.join(", "));
     page
 }
 

@@ -37,6 +37,7 @@ pub enum Unit {
     Minutes,
     Bytes,
     Kilobytes,
+    Megabytes,
     /// Of 8 kB.
     Blocks,
 }
@@ -63,14 +64,17 @@ pub struct Spec {
     pub description: &'static str,
     /// Why another value than the default has no effect; SET warns of it.
     pub ignored: Option<&'static str>,
+    /// Another value than the default would change results in a way that is not built, and is refused.
+    pub has_one_value: bool,
 }
 
 impl Spec {
-    /// The part of the reference that lists it: `node`, `session`, `compatibility` or `fixed`.
+    /// The part of the reference that lists it: `node`, `session`, `compatibility`, `fixed` or `nominal`.
     pub fn group(&self) -> &'static str {
-        let has_one_value = matches!(self.domain, Domain::Enum([_]));
+        let has_one_value = self.has_one_value || matches!(self.domain, Domain::Enum([_]));
         match self.scope {
             Scope::Node => "node",
+            Scope::Internal if self.description == NO_SUCH_PART => "nominal",
             Scope::Internal => "fixed",
             Scope::Session
                 if self.ignored.is_some() || has_one_value || self.description == NO_EFFECT =>
@@ -88,7 +92,16 @@ pub(super) const fn user(
     domain: Domain,
     description: &'static str,
 ) -> Spec {
-    Spec { name, default, domain, scope: Scope::Session, report: false, description, ignored: None }
+    Spec {
+        name,
+        default,
+        domain,
+        scope: Scope::Session,
+        report: false,
+        description,
+        ignored: None,
+        has_one_value: false,
+    }
 }
 
 pub(super) const fn fixed(
@@ -96,15 +109,26 @@ pub(super) const fn fixed(
     default: &'static str,
     description: &'static str,
 ) -> Spec {
-    Spec {
-        name,
-        default,
-        domain: Domain::Text,
-        scope: Scope::Internal,
-        report: false,
-        description,
-        ignored: None,
-    }
+    shown(name, default, Domain::Text, description)
+}
+
+/// As [`fixed`], of another type than text.
+pub(super) const fn shown(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { scope: Scope::Internal, ..user(name, default, domain, description) }
+}
+
+pub(super) const fn unchangeable(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { has_one_value: true, ..user(name, default, domain, description) }
 }
 
 pub(super) const fn node(
@@ -137,3 +161,17 @@ pub(super) const fn unused(
 }
 
 pub(super) const NO_EFFECT: &str = "Has no effect here.";
+pub(super) const NO_SUCH_PART: &str = "Describes a part of PostgreSQL that Shanghai does not have.";
+
+/// The settings of all `parts`, which are `COUNT` together.
+pub(super) const fn joined<const COUNT: usize>(parts: &[&[Spec]]) -> [Spec; COUNT] {
+    let mut all = [parts[0][0]; COUNT];
+    let (mut filled, mut part) = (0, 0);
+    while part < parts.len() {
+        let free = all.split_at_mut(filled).1;
+        free.split_at_mut(parts[part].len()).0.copy_from_slice(parts[part]);
+        filled += parts[part].len();
+        part += 1;
+    }
+    all
+}

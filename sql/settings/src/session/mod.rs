@@ -34,7 +34,7 @@ use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use plan::optimize::{Executor, Options, VectorIndexes};
-use sql_error::SqlResult;
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -237,9 +237,13 @@ impl Settings {
     /// The value as `SHOW` prints it.
     ///
     /// # Errors
-    /// 42704 if there is no such setting.
+    /// 42704 if there is no such setting, 42501 if only superusers may see it.
     pub fn show(&self, name: &str) -> SqlResult<String> {
         match self.resolve(name)? {
+            Name::Known(at) if !self.may_read(at) => Err(SqlError::new(
+                sqlstate::INSUFFICIENT_PRIVILEGE,
+                format!("permission denied to examine \"{}\"", SPECS[at].name),
+            )),
             Name::Known(at) => Ok(domain::display(&SPECS[at], self.get(at))),
             Name::Custom(name) => self
                 .custom
@@ -247,6 +251,14 @@ impl Settings {
                 .map(|slot| slot.value().map(ToString::to_string).unwrap_or_default())
                 .ok_or_else(|| unrecognized(&name)),
         }
+    }
+
+    fn may_read(&self, setting: usize) -> bool {
+        SPECS[setting].name != "data_directory" || &**self.get(at::IS_SUPERUSER) == "on"
+    }
+
+    fn readable(&self) -> impl Iterator<Item = (usize, &'static Spec)> {
+        SPECS.iter().enumerate().filter(|(at, _)| self.may_read(*at))
     }
 
     pub fn get(&self, at: usize) -> &Arc<str> {
@@ -283,9 +295,8 @@ impl Settings {
 
     /// All settings: name, value, description, as `SHOW ALL` and pg_settings list them.
     pub fn all(&self) -> Vec<(&'static str, String, &'static str)> {
-        let mut all: Vec<_> = SPECS
-            .iter()
-            .enumerate()
+        let mut all: Vec<_> = self
+            .readable()
             .map(|(at, spec)| (spec.name, domain::display(spec, self.get(at)), spec.description))
             .collect();
         all.sort_by_key(|(name, ..)| name.to_ascii_lowercase());
@@ -351,7 +362,8 @@ impl Settings {
         for (at, spec) in SPECS.iter().enumerate() {
             let skip =
                 [at::CAUSAL_TOKEN, at::ROLE, at::TRANSACTION_ISOLATION, at::TRANSACTION_READ_ONLY];
-            if spec.scope == Scope::Session && !skip.contains(&at) {
+            let is_set = self.slots[at].session.is_some() || self.slots[at].local.is_some();
+            if is_set && spec.scope == Scope::Session && !skip.contains(&at) {
                 self.change(Name::Known(at), in_transaction, |slot| {
                     slot.session = None;
                     slot.local = None;

@@ -1,13 +1,13 @@
 //! The rows of `pg_settings`.
 
 use super::Settings;
-use crate::registry::{Domain, SPECS, Scope, Unit, is_for_superusers};
+use crate::registry::{Domain, Scope, Unit, is_for_superusers};
 use system_tables::SettingInfo;
 
 impl Settings {
     /// By name.
     pub fn infos(&self) -> Vec<SettingInfo> {
-        let infos = SPECS.iter().enumerate().map(|(at, spec)| SettingInfo {
+        let infos = self.readable().map(|(at, spec)| SettingInfo {
             name: spec.name.to_owned(),
             value: self.get(at).to_string(),
             unit: unit(spec.domain).map(str::to_owned),
@@ -72,6 +72,7 @@ fn unit(domain: Domain) -> Option<&'static str> {
             Unit::Minutes => Some("min"),
             Unit::Bytes => Some("B"),
             Unit::Kilobytes => Some("kB"),
+            Unit::Megabytes => Some("MB"),
             Unit::Blocks => Some("8kB"),
         },
         _ => None,
