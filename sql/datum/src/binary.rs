@@ -241,6 +241,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Varchar
         | SqlType::Bpchar
         | SqlType::Unknown
+        | SqlType::Cstring
         | SqlType::Refcursor => Datum::text(r.text()?),
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),

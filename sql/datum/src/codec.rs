@@ -251,6 +251,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Name
         | SqlType::Unknown
         | SqlType::Refcursor
+        | SqlType::Cstring
         | SqlType::Xml
         | SqlType::Lquery
         | SqlType::Ltxtquery

@@ -70,6 +70,7 @@ mod portable;
 mod reader;
 pub mod reg;
 pub mod search;
+pub mod seeded_hash;
 mod since;
 pub mod text;
 pub mod tid;

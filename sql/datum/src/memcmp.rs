@@ -112,7 +112,7 @@ pub fn skip(ty: &SqlType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> R
 /// Whether a type can be a key column at all.
 pub fn is_indexable(ty: &SqlType) -> bool {
     match ty {
-        SqlType::Void | SqlType::Record | SqlType::Unknown => false,
+        SqlType::Void | SqlType::Record | SqlType::Unknown | SqlType::Cstring => false,
         SqlType::Array(element) => is_indexable(element),
         SqlType::Defined(defined) => defined
             .composite()
@@ -448,6 +448,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         | SqlType::Json
         | SqlType::Jsonpath
         | SqlType::Void
+        | SqlType::Cstring
         | SqlType::Unknown
         | SqlType::Record => {
             return None;

@@ -73,6 +73,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         | SqlType::Varchar
         | SqlType::Bpchar
         | SqlType::Refcursor
+        | SqlType::Cstring
         | SqlType::Unknown => Datum::text(input),
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),

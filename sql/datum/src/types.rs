@@ -73,6 +73,8 @@ pub enum SqlType {
     Regdictionary,
     /// The name of a cursor. It has no operators, and is not [text-like](Self::is_text_like).
     Refcursor,
+    /// What input functions take and output functions return. It is never stored.
+    Cstring,
     Oid,
     Regclass,
     Regtype,
@@ -152,7 +154,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 83] = [
+    pub const SCALARS: [SqlType; 84] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -236,6 +238,7 @@ impl SqlType {
         SqlType::Vector(VectorType::Single),
         SqlType::Vector(VectorType::Half),
         SqlType::Vector(VectorType::Sparse),
+        SqlType::Cstring,
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -302,7 +305,7 @@ impl SqlType {
         match self {
             SqlType::Array(element) => element.has_equality(),
             SqlType::Json | SqlType::Jsonpath | SqlType::Refcursor | SqlType::Xml => false,
-            SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => false,
+            SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt | SqlType::Cstring => false,
             // The operator `=` of some figures compares their sizes, and is not transitive.
             SqlType::Figure(_) => false,
             _ => true,
@@ -317,6 +320,14 @@ impl SqlType {
     /// What separates the elements in the text of an array of it.
     pub fn delimiter(&self) -> char {
         if matches!(self, SqlType::Figure(FigureType::Box)) { ';' } else { ',' }
+    }
+
+    /// Whether it, or its element type, is a pseudo-type, which no column can have.
+    pub fn is_pseudo(&self) -> bool {
+        match self {
+            SqlType::Array(element) => element.is_pseudo(),
+            other => matches!(other.category(), Category::Pseudo | Category::Unknown),
+        }
     }
 
     pub fn is_integer(&self) -> bool {
@@ -380,6 +391,7 @@ impl SqlType {
             SqlType::Jsonpath => (4072, 4073),
             SqlType::Regprocedure => (2202, 2207),
             SqlType::Refcursor => (1790, 2201),
+            SqlType::Cstring => (2275, 1263),
             SqlType::Tsvector => (3614, 3643),
             SqlType::Tsquery => (3615, 3645),
             SqlType::Regconfig => (3734, 3735),
@@ -514,6 +526,7 @@ impl SqlType {
             SqlType::Regprocedure => "regprocedure",
             SqlType::Citext => "citext",
             SqlType::Refcursor => "refcursor",
+            SqlType::Cstring => "cstring",
             SqlType::Tsvector => "tsvector",
             SqlType::Tsquery => "tsquery",
             SqlType::Regconfig => "regconfig",
@@ -580,7 +593,7 @@ impl SqlType {
             SqlType::Timetz => 12,
             SqlType::Interval | SqlType::Uuid => 16,
             SqlType::Name => 64,
-            SqlType::Unknown => -2,
+            SqlType::Unknown | SqlType::Cstring => -2,
             other if other.is_oid_like() || other.is_enum() => 4,
             _ => -1,
         }
@@ -646,7 +659,7 @@ impl SqlType {
             | SqlType::Refcursor
             | SqlType::Xid => Category::UserDefined,
             SqlType::Int2Vector | SqlType::OidVector | SqlType::Array(_) => Category::Array,
-            SqlType::Void | SqlType::Record => Category::Pseudo,
+            SqlType::Void | SqlType::Record | SqlType::Cstring => Category::Pseudo,
             SqlType::Unknown => Category::Unknown,
             SqlType::Defined(_) if self.is_enum() => Category::Enum,
             SqlType::Defined(_) => Category::Composite,

@@ -1,13 +1,12 @@
 //! Functions by oid and by name: the text forms of `regproc` and `regprocedure`.
 //!
-//! Beside the registry's functions there are those that `pg_type` names, such as `int4in` and
-//! `array_recv`. Drivers recognise kinds of types by them. They are listed in `pg_proc` under
-//! PostgreSQL's oids, but cannot be called. The same holds for the built-in trigger functions.
+//! `pg_type` names functions such as `int4in` and `array_recv`, and drivers recognise kinds of types by them. They are listed in
+//! `pg_proc` under PostgreSQL's oids, as are the built-in trigger functions. Only some of them are in the registry, and can be called.
 
 use crate::context::EvalContext;
 use crate::error::Result;
 use crate::registry;
-use crate::tree::ArgPattern;
+use crate::tree::{ArgPattern, Volatility};
 use datum::SqlType;
 use datum::blanks::TrimBlanks;
 use datum::keywords::quote_identifier;
@@ -17,8 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// The pseudo-types that are no [`SqlType`].
-const PSEUDO_TYPES: [(u32, &str); 16] = [
-    (2275, "cstring"),
+const PSEUDO_TYPES: [(u32, &str); 15] = [
     (2276, "\"any\""),
     (2277, "anyarray"),
     (2279, "trigger"),
@@ -44,7 +42,15 @@ pub struct Routine {
     pub returns: u32,
 }
 
-/// One line for each: oid, name, result type, argument types.
+/// An input, output or modifier function of a type, or a trigger function.
+pub struct TypeFunction {
+    pub routine: Routine,
+    pub volatility: Volatility,
+    pub is_strict: bool,
+}
+
+/// One line for each: oid, name, markings, result type, argument types. The markings are the letter of `provolatile`, and `s` if
+/// the function is strict or else `n`.
 static TYPE_FUNCTIONS: &str = include_str!("type_functions.txt");
 
 static BY_OID: LazyLock<BTreeMap<u32, Routine>> = LazyLock::new(|| {
@@ -54,16 +60,26 @@ static BY_OID: LazyLock<BTreeMap<u32, Routine>> = LazyLock::new(|| {
         arguments: def.args.iter().map(ArgPattern::oid).collect(),
         returns: def.returns.oid(),
     });
-    callable.chain(type_functions()).map(|routine| (routine.oid, routine)).collect()
+    callable
+        .chain(type_functions().map(|own| own.routine))
+        .map(|routine| (routine.oid, routine))
+        .collect()
 });
 
-/// The input, output and modifier functions of the types, and the trigger functions.
-pub fn type_functions() -> impl Iterator<Item = Routine> {
+pub fn type_functions() -> impl Iterator<Item = TypeFunction> {
     TYPE_FUNCTIONS.lines().filter_map(|line| {
         let mut words = line.split(' ');
-        let (oid, name) = (words.next()?.parse().ok()?, words.next()?);
+        let (oid, name, markings) = (words.next()?.parse().ok()?, words.next()?, words.next()?);
         let mut types = words.filter_map(|word| word.parse().ok());
-        Some(Routine { oid, name, returns: types.next()?, arguments: types.collect() })
+        Some(TypeFunction {
+            routine: Routine { oid, name, returns: types.next()?, arguments: types.collect() },
+            volatility: match markings.as_bytes().first()? {
+                b'i' => Volatility::Immutable,
+                b's' => Volatility::Stable,
+                _ => Volatility::Volatile,
+            },
+            is_strict: markings.ends_with('s'),
+        })
     })
 }
 

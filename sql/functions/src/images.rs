@@ -1,23 +1,13 @@
-//! The representations of values: the send functions, and `*=` and its kin, to which `1.0` and `1.00` differ.
+//! `*=` and its kin, which compare the representations of values: to them, `1.0` and `1.00` differ.
 
 use crate::args::mismatch;
-use datum::{Datum, binary, codec};
+use datum::{Datum, codec};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation};
 use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 
 pub(crate) fn register(r: &mut Registry) {
-    let short = ["bool", "int2", "int4", "int8", "oid", "float4", "float8"].map(|ty| (ty, "send"));
-    let long = ["numeric", "uuid", "date", "time", "timestamp", "timestamptz", "interval"]
-        .map(|ty| (ty, "_send"));
-    for (ty, suffix) in short.into_iter().chain(long) {
-        r.strict(format!("{ty}{suffix}({ty}) bytea").leak(), |args, call| {
-            let mut bytes = Vec::new();
-            binary::encode(&args[0], call.arg_type(0), &mut bytes);
-            Ok(Datum::Bytea(bytes.into()))
-        });
-    }
     for symbol in ["*=", "*<>", "*<", "*<=", "*>", "*>="] {
         r.operator(format!("record {symbol} record bool").leak(), compare_records);
     }

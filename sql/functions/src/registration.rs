@@ -5,8 +5,8 @@
 
 use crate::{
     aggregates, array_order, arrays, assignment, crypto, enums, extensions, formatting, geometry,
-    images, json, lsn, multiranges, network, numbers, operator_names, operators, pins, random,
-    ranges, search, sets, strings, system, times, uuids, window, xml,
+    hashes, images, json, lsn, markings, multiranges, network, numbers, operator_names, operators,
+    pins, random, ranges, search, sets, strings, system, times, type_io, uuids, window, xml,
 };
 use expr::Volatility;
 use expr::registry::Registry;
@@ -31,6 +31,11 @@ pub(crate) fn registry() -> Registry {
     r.volatility(Volatility::Immutable);
     extensions::vectors::register(r);
     aggregates::vectors::register(r);
+    type_io::register(r);
+    r.volatility(Volatility::Immutable);
+    hashes::register(r);
+    system::counters::register(r);
+    markings::apply(r.definitions_mut());
     pins::apply(r.definitions_mut());
     registry
 }

@@ -160,7 +160,7 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
         let what = format!("column name \"{}\" conflicts with a system column name", new.name);
         return Err(SqlError::new("42701", what));
     }
-    if matches!(new.ty.ty, SqlType::Void | SqlType::Unknown | SqlType::Record) {
+    if new.ty.ty.is_pseudo() {
         let what = format!("column \"{}\" has pseudo-type {}", new.name, new.ty.ty.name());
         return Err(SqlError::new("42P16", what));
     }

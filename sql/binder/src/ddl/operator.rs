@@ -372,7 +372,7 @@ impl Attributes<'_> {
     fn estimator(&self, attribute: &str) -> Result<Option<String>> {
         let Some(given) = self.named(attribute)? else { return Ok(None) };
         let name = given.name.name();
-        let is_listed = expr::routines::type_functions().any(|own| own.name == name);
+        let is_listed = expr::routines::type_functions().any(|own| own.routine.name == name);
         if !is_listed
             || !name.ends_with("sel")
             || name.ends_with("joinsel") != (attribute == "join")

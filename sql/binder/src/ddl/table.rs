@@ -192,7 +192,7 @@ fn column_type(binder: &Binder<'_>, name: &TypeName) -> Result<(ColumnType, bool
         "smallserial" | "serial2" => SqlType::Int2,
         _ => {
             let ty = bind_type(binder, name)?;
-            if matches!(ty.ty, SqlType::Unknown | SqlType::Record | SqlType::Void) {
+            if ty.ty.is_pseudo() {
                 let message = format!("column has pseudo-type {}", ty.ty.name());
                 return Err(binder.error("42P16", message, name.pos));
             }
@@ -583,7 +583,7 @@ pub(super) fn create_table_as(
             let message = format!("column \"{name}\" specified more than once");
             return Err(SqlError::new("42701", message));
         }
-        if matches!(field.ty.ty, SqlType::Record | SqlType::Void) {
+        if field.ty.ty.is_pseudo() && field.ty.ty != SqlType::Unknown {
             let message = format!("column \"{name}\" has pseudo-type {}", field.ty.ty.name());
             return Err(SqlError::new("42P16", message));
         }

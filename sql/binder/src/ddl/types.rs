@@ -13,7 +13,7 @@ use crate::state::Binder;
 use crate::types::{bind_type, find_type};
 use catalog::ViewColumn;
 use catalog::types::TypeDescriptor;
-use datum::{ColumnType, SqlType};
+use datum::ColumnType;
 use plan::{DdlPlan, Planned};
 use schema_changes::{NewCheck, NewRange, NewType, NewTypeKind, TypeChange};
 use sql_error::{SqlError, sqlstate};
@@ -81,7 +81,7 @@ pub(super) fn defined_type<'a>(
 
 fn bind_attribute(binder: &Binder<'_>, clause: &ColumnClause) -> Result<ViewColumn> {
     let ty = bind_type(binder, &clause.ty)?;
-    if is_pseudo(&ty) {
+    if ty.ty.is_pseudo() {
         let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
@@ -134,7 +134,7 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
 
 fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeKind> {
     let base = bind_type(binder, &clause.ty)?;
-    if is_pseudo(&base) {
+    if base.ty.is_pseudo() {
         return Err(SqlError::new(
             sqlstate::DATATYPE_MISMATCH,
             format!("\"{base}\" is not a valid base type for a domain"),
@@ -262,13 +262,6 @@ fn drop_types(
         DdlPlan::DropTypes { types, missing, cascade },
         if is_domain { "DROP DOMAIN" } else { "DROP TYPE" },
     ))
-}
-
-fn is_pseudo(ty: &ColumnType) -> bool {
-    matches!(
-        ty.ty.element_type().as_ref().unwrap_or(&ty.ty),
-        SqlType::Unknown | SqlType::Record | SqlType::Void
-    )
 }
 
 fn plain_change(edit: TypeEdit) -> TypeChange {

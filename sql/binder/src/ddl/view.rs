@@ -36,6 +36,10 @@ pub(super) fn new_view(
             let message = format!("column \"{name}\" specified more than once");
             return Err(SqlError::new(sqlstate::DUPLICATE_COLUMN, message));
         }
+        if field.ty.ty.element_type().as_ref().unwrap_or(&field.ty.ty) == &datum::SqlType::Cstring {
+            let message = format!("column \"{name}\" has pseudo-type cstring");
+            return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        }
         let collation = derived_collation(field, || {
             format!("could not determine which collation to use for view column \"{name}\"")
         })?;

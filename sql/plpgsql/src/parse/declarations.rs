@@ -64,8 +64,7 @@ impl Parser<'_> {
         let is_constant = self.accept("constant");
         let collation = self.borrowed_collation();
         let ty = self.data_type()?;
-        let holds_records = ty.ty.element_type() == Some(SqlType::Record);
-        if holds_records || matches!(ty.ty, SqlType::Void | SqlType::Unknown) {
+        if ty.ty.is_pseudo() && ty.ty != SqlType::Record {
             return Err(SqlError::new(
                 sqlstate::FEATURE_NOT_SUPPORTED,
                 format!("variable \"{name}\" has pseudo-type {ty}"),

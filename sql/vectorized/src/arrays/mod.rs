@@ -92,6 +92,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Tsvector
         | SqlType::Tsquery
         | SqlType::Refcursor
+        | SqlType::Cstring
         | SqlType::Int2Vector
         | SqlType::OidVector
         | SqlType::Record
