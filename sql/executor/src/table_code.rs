@@ -266,7 +266,7 @@ impl IndexCode {
     }
 
     fn covers(&self, row: &[Datum], eval: &EvalContext<'_>) -> SqlResult<bool> {
-        self.predicate.as_ref().map_or(Ok(true), |predicate| predicate.holds(row, eval))
+        self.predicate.as_ref().map_or(Ok(true), |predicate| predicate.covers(row, eval))
     }
 
     /// The entry that a writer adds for a new row.
@@ -326,7 +326,7 @@ impl IndexCode {
         let mut wider = row.to_vec();
         wider.resize(self.first_expression, Datum::Null);
         for expression in &self.expressions {
-            wider.push(expression.eval(row, eval)?);
+            wider.push(expression.eval_key(row, eval)?);
         }
         Ok(Cow::Owned(wider))
     }

@@ -83,6 +83,8 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Hstore, Json | Jsonb) => Some(Explicit),
         (Array(element), Hstore) if **element == Text => Some(Explicit),
         (Json, Jsonb) | (Jsonb, Json) => Some(Assignment),
+        (Inet | Cidr | Xml, Text | Varchar | Bpchar) => Some(Assignment),
+        (Text | Varchar | Bpchar, Xml) => Some(Explicit),
         (Jsonb, Bool | Numeric | Int2 | Int4 | Int8 | Float4 | Float8) => Some(Explicit),
         (Int2Vector, Array(element)) => allowed(&Int2, element),
         (OidVector, Array(element)) => allowed(&Oid, element),
@@ -207,42 +209,52 @@ impl BoundCast {
     }
 
     pub fn volatility(&self) -> Volatility {
-        use SqlType::*;
-        let depends = |ty: &SqlType| {
-            let element = ty.element_type();
-            let ty = element.as_ref().unwrap_or(ty);
-            ty.is_reg()
-                || matches!(
-                    ty,
-                    Date | Time
-                        | Timetz
-                        | Timestamp
-                        | Timestamptz
-                        | Interval
-                        | Bytea
-                        | Record
-                        | Defined(_)
-                        | Float4
-                        | Float8
-                        | Money
-                        | Range(_)
-                        | SqlType::Multirange(_)
-                )
-        };
-        let elements = self.from.ty.element_type().zip(self.to.ty.element_type());
-        match elements.as_ref().map_or((&self.from.ty, &self.to.ty), |(from, to)| (from, to)) {
-            (from, to) if from == to || is_relabel(from, to) => Volatility::Immutable,
-            (from, to) if is_string(from) || is_string(to) => {
-                if depends(from) || depends(to) {
-                    Volatility::Stable
-                } else {
-                    Volatility::Immutable
-                }
+        let is_stable = self.between_elements(|from, to| match (from, to) {
+            _ if from == to || is_relabel(from, to) => false,
+            _ if is_string(from) => has_stable_input(to),
+            _ if is_string(to) => {
+                let element = from.element_type();
+                let from = element.as_ref().unwrap_or(from);
+                has_stable_output(from)
+                    || matches!(from, SqlType::Float4 | SqlType::Float8 | SqlType::Bytea)
             }
-            (from, to) if *from == Timestamptz || *to == Timestamptz => Volatility::Stable,
-            _ => Volatility::Immutable,
+            _ => *from == SqlType::Timestamptz || *to == SqlType::Timestamptz,
+        });
+        if is_stable { Volatility::Stable } else { Volatility::Immutable }
+    }
+
+    /// Whether PostgreSQL takes it for immutable, although settings can change its result here.
+    pub(crate) fn is_immutable_by_marking(&self) -> bool {
+        self.between_elements(|from, to| is_string(to) && !has_stable_output(from))
+    }
+
+    /// Tests the two types, or their elements if both are arrays.
+    fn between_elements(&self, test: impl FnOnce(&SqlType, &SqlType) -> bool) -> bool {
+        match self.from.ty.element_type().zip(self.to.ty.element_type()) {
+            Some((from, to)) => test(&from, &to),
+            None => test(&self.from.ty, &self.to.ty),
         }
     }
+}
+
+/// Whether PostgreSQL marks the output function of `ty`, or of its elements, as STABLE.
+pub(crate) fn has_stable_output(ty: &SqlType) -> bool {
+    use SqlType::{Date, Defined, Interval, Money, Range, Record, Timestamp, Timestamptz};
+    let element = ty.element_type();
+    let ty = element.as_ref().unwrap_or(ty);
+    ty.is_reg()
+        || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money)
+        || matches!(ty, Record | Defined(_) | Range(_) | SqlType::Multirange(_))
+}
+
+fn has_stable_input(ty: &SqlType) -> bool {
+    let is_time = |ty: &SqlType| matches!(ty, SqlType::Time | SqlType::Timetz);
+    has_stable_output(ty) || is_time(ty.element_type().as_ref().unwrap_or(ty))
+}
+
+/// Whether `extra_float_digits` or `bytea_output` changes the text of such values.
+pub fn prints_by_settings(ty: &SqlType) -> bool {
+    matches!(ty, SqlType::Float4 | SqlType::Float8 | SqlType::Bytea | SqlType::Figure(_))
 }
 
 /// A type's input function, `regclass` and its kin included (they need the session's catalog).

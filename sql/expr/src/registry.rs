@@ -146,7 +146,7 @@ impl Registry {
         signature: &'static str,
         function: WindowFunction,
     ) -> &mut FunctionDef {
-        self.define(signature, false, FunctionKind::Window(function))
+        self.define(signature, !signature.contains("()"), FunctionKind::Window(function))
     }
 
     pub fn define(
@@ -236,6 +236,7 @@ impl Registry {
             returns: ArgPattern::Any,
             strict,
             volatility: self.volatility.unwrap_or(Volatility::Immutable),
+            marking: None,
             reads_session: self.reads_session,
             kind,
             since: Since::ALWAYS,

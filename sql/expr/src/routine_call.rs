@@ -123,6 +123,7 @@ static STAND_INS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
                 returns: ArgPattern::Any,
                 strict,
                 volatility,
+                marking: None,
                 reads_session: true,
                 kind: kind.clone(),
                 since: datum::Since::ALWAYS,

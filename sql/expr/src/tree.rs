@@ -3,6 +3,7 @@
 pub(crate) mod bound_cast;
 mod constraints;
 mod function;
+mod keys;
 mod operands;
 mod same;
 pub(crate) mod value_set;
@@ -573,16 +574,20 @@ impl Expr {
     pub fn volatility(&self) -> Volatility {
         let mut worst = Volatility::Immutable;
         self.any(&mut |expr| {
-            let own = match expr {
-                Self::Call { func, .. } => func.volatility(),
-                Self::Cast { cast, .. } => cast.volatility(),
-                Self::AnyAll { op, .. } => op.def.volatility,
-                _ => Volatility::Immutable,
-            };
-            worst = worst.max(own);
+            worst = worst.max(expr.own_volatility());
             false
         });
         worst
+    }
+
+    /// Ignores its operands.
+    fn own_volatility(&self) -> Volatility {
+        match self {
+            Self::Call { func, .. } => func.volatility(),
+            Self::Cast { cast, .. } => cast.volatility(),
+            Self::AnyAll { op, .. } => op.def.volatility,
+            _ => Volatility::Immutable,
+        }
     }
 
     pub fn is_volatile(&self) -> bool {

@@ -186,26 +186,31 @@ fn register_strings(r: &mut Registry) {
     for signature in
         ["array_to_string(anyarray, text) text", "array_to_string(anyarray, text, text) text"]
     {
-        r.lenient(signature, |args, call| {
-            let (Some(value), Some(separator)) = (args[0].as_array(), args[1].as_str()) else {
-                return Ok(Datum::Null);
-            };
-            let null = args.get(2).and_then(Datum::as_str);
-            let element = call.arg_type(0).element_type().unwrap_or_else(|| value.element.clone());
-            let parts = value.items.iter().filter(|item| !item.is_null() || null.is_some());
-            let mut out = String::new();
-            for (index, item) in parts.enumerate() {
-                if index > 0 {
-                    out.push_str(separator);
+        r.define(
+            signature,
+            signature.ends_with("(anyarray, text) text"),
+            expr::FunctionKind::Scalar(|args, call| {
+                let (Some(value), Some(separator)) = (args[0].as_array(), args[1].as_str()) else {
+                    return Ok(Datum::Null);
+                };
+                let null = args.get(2).and_then(Datum::as_str);
+                let element =
+                    call.arg_type(0).element_type().unwrap_or_else(|| value.element.clone());
+                let parts = value.items.iter().filter(|item| !item.is_null() || null.is_some());
+                let mut out = String::new();
+                for (index, item) in parts.enumerate() {
+                    if index > 0 {
+                        out.push_str(separator);
+                    }
+                    match (item, null) {
+                        (Datum::Null, null) => out.push_str(null.unwrap_or_default()),
+                        _ => expr::cast::write_output(item, &element, call.ctx, &mut out)?,
+                    }
+                    check_bytes(out.len())?;
                 }
-                match (item, null) {
-                    (Datum::Null, null) => out.push_str(null.unwrap_or_default()),
-                    _ => expr::cast::write_output(item, &element, call.ctx, &mut out)?,
-                }
-                check_bytes(out.len())?;
-            }
-            Ok(out.into())
-        });
+                Ok(out.into())
+            }),
+        );
     }
     r.volatility(Volatility::Immutable);
     for signature in

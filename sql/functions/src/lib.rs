@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! registration, pins      the order of registration, and the OID of each overload
+//! markings                where PostgreSQL marks a function with another volatility
 //! system                  the session, the catalog, privileges, sequences, replication
 //! sql_json, json, xml     documents
 //! lsn                     pg_lsn, with its own operators and aggregates
@@ -45,6 +46,7 @@ mod json_text;
 mod jsonpath;
 mod like;
 mod lsn;
+mod markings;
 mod multiranges;
 mod network;
 mod numbers;

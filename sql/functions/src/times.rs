@@ -86,12 +86,12 @@ fn register_fields(r: &mut Registry) {
         let t = datetime::date_trunc_timestamptz(text(args, 0)?, timestamptz(args, 1)?, zone)?;
         Ok(Datum::Timestamptz(t))
     });
+    r.volatility(Volatility::Immutable);
     r.strict("date_trunc(text, timestamptz, text) timestamptz", |args, _| {
         let zone = TimeZone::parse_abbreviation_first(text(args, 2)?)?;
         let t = datetime::date_trunc_timestamptz(text(args, 0)?, timestamptz(args, 1)?, &zone)?;
         Ok(Datum::Timestamptz(t))
     });
-    r.volatility(Volatility::Immutable);
     r.strict("date_bin(interval, timestamp, timestamp) timestamp", |args, _| {
         let t = datetime::date_bin(interval(args, 0)?, timestamp(args, 1)?, timestamp(args, 2)?)?;
         Ok(Datum::Timestamp(t))

@@ -85,5 +85,5 @@ impl PartitionConstraint {
 }
 
 fn key_of(key: &[Expr], row: &[Datum], eval: &EvalContext<'_>) -> expr::Result<Vec<Datum>> {
-    key.iter().map(|part| part.eval(row, eval)).collect()
+    key.iter().map(|part| part.eval_key(row, eval)).collect()
 }

@@ -14,7 +14,6 @@ use catalog::builtin::btree_classes::{is_default_operator_class, operator_class_
 use catalog::collation::DEFAULT_COLLATION;
 use catalog::{ExclusionOperator, Relation, TemporalKey};
 use datum::SqlType;
-use expr::Volatility;
 use plan::{Collation, DdlPlan, Planned};
 use schema_changes::{NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint};
 use sql_error::{SqlError, sqlstate};
@@ -199,7 +198,7 @@ pub(super) fn index_key(
         _ => {
             let ((bound, collation), notes) =
                 binder.noting(|b| collated(b, |b| row_expr(b, ast, table, row, clause)))?;
-            if bound.volatility() != Volatility::Immutable {
+            if !bound.counts_as_immutable() {
                 return Err(SqlError::new(
                     sqlstate::INVALID_OBJECT_DEFINITION,
                     format!("functions in {what} expression must be marked IMMUTABLE"),

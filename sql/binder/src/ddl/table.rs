@@ -355,7 +355,7 @@ pub(super) fn over_row(
     clause: Clause,
 ) -> Result<(BoundSql, Vec<String>)> {
     let (bound, notes) = binder.noting(|b| row_expr(b, &text.expr, table, row, clause))?;
-    let is_immutable = bound.volatility() == expr::Volatility::Immutable;
+    let is_immutable = bound.counts_as_immutable();
     if clause == Clause::PublicationFilter && (!is_immutable || bound.calls_routine()) {
         return Err(SqlError::new("0A000", "invalid publication WHERE expression")
             .with_detail("User-defined or built-in mutable functions are not allowed."));

@@ -46,7 +46,6 @@ use catalog::keys::{SequenceState, sequence_key};
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, IndexState, ObjectKey, TableDescriptor, difference};
 use core_domain::{AuditKind, Feature, Timestamp};
-use expr::Volatility;
 use plan::{DdlPlan, Planned};
 use schema_changes::private::SchemaLocks;
 use schema_changes::table::index_state;
@@ -268,11 +267,7 @@ pub fn respell(
 /// 42P17 if a column's new type makes an indexed expression or predicate depend on the session.
 fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
     let is_immutable = |index: &IndexCode| {
-        index
-            .predicate
-            .iter()
-            .chain(&index.expressions)
-            .all(|own| own.volatility() == Volatility::Immutable)
+        index.predicate.iter().chain(&index.expressions).all(expr::Expr::counts_as_immutable)
     };
     let was_immutable = |oid| {
         old.indexes.iter().chain(&old.inverted).any(|own| own.index.oid == oid && is_immutable(own))

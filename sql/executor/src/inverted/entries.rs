@@ -104,7 +104,7 @@ impl IndexCode {
         eval: &EvalContext<'_>,
     ) -> SqlResult<Option<Vec<Datum>>> {
         if let Some(predicate) = &self.predicate
-            && !predicate.holds(row, eval)?
+            && !predicate.covers(row, eval)?
         {
             return Ok(None);
         }

@@ -131,7 +131,10 @@ pub struct FunctionDef {
     pub returns: ArgPattern,
     /// A null argument makes a null result (no rows, for set functions) without calling the kernel.
     pub strict: bool,
+    /// What plans may rely on.
     pub volatility: Volatility,
+    /// `pg_proc.provolatile` in PostgreSQL, if that differs.
+    pub marking: Option<Volatility>,
     /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
     pub reads_session: bool,
     pub kind: FunctionKind,
@@ -276,6 +279,15 @@ impl BoundFunction {
         } else {
             self.def.volatility
         }
+    }
+
+    /// Whether PostgreSQL takes this call for immutable, although settings can change its result here.
+    pub(crate) fn is_immutable_by_marking(&self) -> bool {
+        // PostgreSQL inlines this operator as a cast to text.
+        if self.def.name == "||" && self.def.args.contains(&ArgPattern::AnyNonArray) {
+            return !self.arg_types.iter().any(|own| crate::cast::has_stable_output(&own.ty));
+        }
+        self.def.marking == Some(Volatility::Immutable) && !self.def.reads_session
     }
 
     /// Evaluates a scalar function. The one entry for the row path and for DataFusion.

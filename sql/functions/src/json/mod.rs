@@ -91,6 +91,7 @@ fn register_builders(r: &mut Registry) {
     ] {
         r.lenient(signature, build_object);
     }
+    r.volatility(Volatility::Immutable);
     for signature in ["json_object(text[]) json", "jsonb_object(text[]) jsonb"] {
         r.strict(signature, |args, call| {
             let pairs = array(args, 0)?;

@@ -26,9 +26,13 @@ pub(crate) fn register(r: &mut Registry) {
     }
     for signature in ["json_to_recordset(json) record", "jsonb_to_recordset(jsonb) record"] {
         r.set(signature, |args, call| {
+            if args[0].is_null() {
+                return Ok(Vec::new());
+            }
             let objects = objects(Json::of(args, 0)?, call)?;
             objects.into_iter().map(|object| columns(object, &Datum::Null, call)).collect()
-        });
+        })
+        .strict = false;
     }
     for signature in [
         "json_populate_record(anyelement, json) anyelement",

@@ -22,7 +22,7 @@ pub(crate) fn register(r: &mut Registry) {
             call.ctx.facts.administration().reset_statistics(reset).map(|()| Datum::void())
         });
     }
-    r.strict("pg_stat_reset() void", |_, call| {
+    r.lenient("pg_stat_reset() void", |_, call| {
         call.ctx
             .facts
             .administration()
@@ -31,7 +31,7 @@ pub(crate) fn register(r: &mut Registry) {
     });
     // Each read of a statistics view asks the nodes anew.
     for signature in ["pg_stat_clear_snapshot() void", "pg_stat_force_next_flush() void"] {
-        r.strict(signature, |_, _| Ok(Datum::void()));
+        r.lenient(signature, |_, _| Ok(Datum::void()));
     }
     r.strict("pg_current_wal_lsn() pg_lsn", |_, call| {
         super::replication::value(expr::ReplicationCall::CurrentPosition, call)

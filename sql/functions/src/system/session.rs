@@ -49,7 +49,7 @@ fn register_names(r: &mut Registry) {
         let schemas = call.ctx.facts.object_names().current_schemas(boolean(args, 0)?);
         Ok(Datum::array(SqlType::Name, schemas.into_iter().map(Datum::from).collect()))
     });
-    r.strict("current_query() text", |_, call| {
+    r.lenient("current_query() text", |_, call| {
         Ok(call.ctx.facts.connection_info().current_query().into())
     });
 }
@@ -115,7 +115,7 @@ fn register_server(r: &mut Registry) {
             Ok(call.ctx.facts.transaction_info().transaction_status(int8(args, 0)?)?.into())
         });
     }
-    r.strict("inet_client_addr() inet", |_, call| {
+    r.lenient("inet_client_addr() inet", |_, call| {
         let address = call
             .ctx
             .facts
@@ -124,7 +124,7 @@ fn register_server(r: &mut Registry) {
             .and_then(|text| text.parse::<IpAddr>().ok());
         Ok(address.map(Inet::from).into())
     });
-    r.strict("inet_server_addr() inet", |_, call| {
+    r.lenient("inet_server_addr() inet", |_, call| {
         Ok(call
             .ctx
             .facts
@@ -133,10 +133,10 @@ fn register_server(r: &mut Registry) {
             .map(|address| Inet::from(address.ip()))
             .into())
     });
-    r.strict("inet_client_port() int4", |_, call| {
+    r.lenient("inet_client_port() int4", |_, call| {
         Ok(call.ctx.facts.connection_info().client_port().into())
     });
-    r.strict("inet_server_port() int4", |_, call| {
+    r.lenient("inet_server_port() int4", |_, call| {
         Ok(call
             .ctx
             .facts
