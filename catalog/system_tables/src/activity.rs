@@ -1,7 +1,8 @@
 //! What the cluster has counted: pg_stat_statements, pg_stat_database, pg_stat_*_tables, pg_stat_*_indexes; and the
 //! session's last trace, and pg_prepared_xacts.
 //!
-//! A column is zero if its event cannot happen here, such as a HOT update. It is NULL if the event is not counted.
+//! A column is zero if its event cannot happen here, such as a HOT update, a VACUUM or the read of a block. It is NULL if the
+//! event happens but is not counted.
 
 use crate::context::sought::stored;
 use crate::row::{Row, Rows, time};
@@ -50,7 +51,8 @@ fn databases(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("tup_inserted", all.inserted)
             .put("tup_updated", all.updated)
             .put("tup_deleted", all.deleted)
-            .put("conflicts", 0u64)
+            .all(&["conflicts", "blks_read", "blks_hit"], 0u64)
+            .all(&["blk_read_time", "blk_write_time"], 0f64)
             .put("deadlocks", own.deadlocks)
             .put("active_time", own.active_micros as f64 / 1000.0)
             .put("sessions", own.sessions)
@@ -84,7 +86,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("schemaname", catalog.schema_name(of.schema))
             .put("relname", &of.name);
         if table.name.starts_with("pg_statio") {
-            return row.done();
+            return row.zeros().done();
         }
         let own = context.usage.of([of.oid]);
         let indexed = context.usage.of(of.indexes.iter().map(|index| index.oid));
@@ -97,7 +99,12 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("n_tup_ins", own.inserted)
             .put("n_tup_upd", own.updated)
             .put("n_tup_del", own.deleted)
-            .all(&["n_tup_hot_upd", "vacuum_count", "autovacuum_count"], 0u64);
+            .put("n_live_tup", own.inserted.saturating_sub(own.deleted))
+            .all(&["n_tup_hot_upd", "n_dead_tup", "n_ins_since_vacuum"], 0u64)
+            .all(&["vacuum_count", "autovacuum_count"], 0u64)
+            .put_at_18("n_tup_newpage_upd", 0u64)
+            .put_at_18("total_vacuum_time", 0f64)
+            .put_at_18("total_autovacuum_time", 0f64);
         if let Some(analysis) = context.analyses.get(&of.oid) {
             let wall = |at: Option<Timestamp>| time(at.map(|at| at.physical_ms() as i64 * 1000));
             row = row
@@ -127,7 +134,7 @@ fn indexes(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 .put("idx_tup_read", usage.rows_read)
                 .put("idx_tup_fetch", usage.rows_fetched);
         }
-        rows.push(row.done());
+        rows.push(row.zeros().done());
     }
     rows
 }
@@ -138,6 +145,7 @@ fn sequences(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("relid", own.oid)
             .put("schemaname", catalog.schema_name(own.schema))
             .put("relname", &own.name)
+            .zeros()
             .done()
     });
     rows.collect()

@@ -57,6 +57,7 @@ pub(crate) fn pg_depend(
             }
         }
     }
+    foreign_key_edges(catalog, context, &mut edges);
     for sequence in context.sequences_in(catalog) {
         let Some((owner, id)) = sequence.owned_by else { continue };
         let identity = catalog.table(owner).and_then(|t| t.column(id)?.identity);
@@ -119,6 +120,7 @@ pub(crate) fn holders_of_dependents(
     }
     let mut found = holders_of_object(oid, catalog);
     for holder in found.clone() {
+        found.extend(catalog.referenced_by(holder).map(|(table, ..)| table.oid));
         let references =
             [Reference::Use, Reference::Type, Reference::Owner].map(|kind| kind(holder));
         found.extend(references.into_iter().flat_map(|own| references::referrers(catalog, own)));
@@ -149,6 +151,16 @@ fn read_by(dependency: &Dependency) -> impl Iterator<Item = Address> {
     let columns = dependency.columns.iter().map(|id| i32::from(id.0));
     let whole = dependency.columns.is_empty().then_some(0);
     columns.chain(whole).map(|column| (class::RELATION, dependency.relation, column))
+}
+
+/// To the referenced columns, and to the index that serves the look-ups.
+fn foreign_key_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    for (constraint, key) in context.tables(catalog).flat_map(|table| table.foreign_keys()) {
+        let this = (class::CONSTRAINT, constraint.oid, 0);
+        let column = |id: &ColumnId| (class::RELATION, key.referenced_table, i32::from(id.0));
+        edges.extend(key.referenced_columns.iter().map(|id| (this, column(id), b'n')));
+        edges.push((this, (class::RELATION, key.referenced_index, 0), b'n'));
+    }
 }
 
 fn routine_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
@@ -311,6 +323,8 @@ fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         let members =
             members.filter_map(types::by_name).flat_map(|member| [member.oid, member.array]);
         edges.extend(members.map(|oid| (ty(oid), extension, b'e')));
+        let functions = context.functions.iter().filter(|f| f.extension == Some(own.name.as_str()));
+        edges.extend(functions.map(|member| ((class::PROC, member.oid, 0), extension, b'e')));
         let classes =
             operator_classes().iter().filter(|class| class.extension == Some(own.name.as_str()));
         // Each has a family with the same OID, which pg_dump would otherwise write.

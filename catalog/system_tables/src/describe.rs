@@ -1,11 +1,13 @@
-//! `pg_describe_object`: the object that a row of a system catalog stands for, in words.
+//! `pg_describe_object` and `pg_identify_object`: the object that a row of a system catalog stands for, in words.
 
 use crate::{families, policies};
-use catalog::builtin::class;
+use catalog::builtin::{class, types};
 use catalog::deparse::Names;
 use catalog::derived_oids::view_of_rule;
 use catalog::index_method::operator_classes;
+use catalog::routine::RoutineKind;
 use catalog::{Catalog, ColumnId, Oid, Relation, Result, statistics};
+use datum::keywords::quote_identifier;
 use sql_error::SqlError;
 
 /// pg_describe_object(class, oid, column); `None` if there is no such object.
@@ -22,19 +24,11 @@ pub fn describe_object(
     let relation = |oid| {
         Some(format!("{} {}", catalog.relation_by_oid(oid)?.kind(), names.relation(catalog, oid)?))
     };
-    let column_name = || match catalog.relation_by_oid(oid)? {
-        Relation::Table(table) => {
-            Some(table.column(ColumnId(column.try_into().ok()?))?.name.clone())
-        }
-        Relation::View(view) => {
-            Some(view.columns.get(usize::try_from(column).ok()? - 1)?.name.clone())
-        }
-        Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
-    };
     let within = |part: String, of| Some(format!("{part} {}", relation(of)?));
     Ok(match class {
         class::RELATION if column == 0 => relation(oid),
-        class::RELATION => column_name().and_then(|name| within(format!("column {name} of"), oid)),
+        class::RELATION => column_name(catalog, oid, column)
+            .and_then(|name| within(format!("column {name} of"), oid)),
         class::CONSTRAINT => catalog.constraint(oid).and_then(|(table, constraint)| {
             within(format!("constraint {} on", constraint.name), table.oid)
         }),
@@ -70,4 +64,103 @@ pub fn describe_object(
             return Err(SqlError::unsupported(what));
         }
     })
+}
+
+fn column_name(catalog: &Catalog, relation: Oid, column: i32) -> Option<String> {
+    match catalog.relation_by_oid(relation)? {
+        Relation::Table(table) => {
+            Some(table.column(ColumnId(column.try_into().ok()?))?.name.clone())
+        }
+        Relation::View(view) => {
+            Some(view.columns.get(usize::try_from(column).ok()?.checked_sub(1)?)?.name.clone())
+        }
+        Relation::Sequence(_) | Relation::Index(..) | Relation::Virtual(_) => None,
+    }
+}
+
+/// pg_identify_object(class, oid, column): the kind, the schema, the name and the identity of an object. It has a name only
+/// if that and the schema identify it. An object that does not exist has only its kind.
+///
+/// # Errors
+/// 0A000 for the classes that are not identified.
+pub fn identify_object(
+    catalog: &Catalog,
+    database: Oid,
+    class: Oid,
+    oid: Oid,
+    column: i32,
+) -> Result<[Option<String>; 4]> {
+    let names = Names::qualifying(database);
+    let quoted = |name: &str| quote_identifier(name).into_owned();
+    let schema = |oid: Oid| catalog.schema_name(oid).map(quoted);
+    let placed = |(place, name): (Oid, &str)| {
+        [
+            schema(place),
+            Some(quoted(name)),
+            schema(place).map(|own| format!("{own}.{}", quoted(name))),
+        ]
+    };
+    let global = |name: &str| [None, Some(quoted(name)), Some(quoted(name))];
+    let relation = |oid| catalog.relation_by_oid(oid).map(|own| placed((own.schema(), own.name())));
+    let part = |name: &str, of: Oid| {
+        let [schema, _, whole] = relation(of)?;
+        Some([schema, None, Some(format!("{} on {}", quoted(name), whole?))])
+    };
+    let relation_kind = catalog.relation_by_oid(oid).map_or("relation", |own| own.kind());
+    let column_kind = format!("{relation_kind} column");
+    let (kind, found) = match class {
+        class::RELATION if column == 0 => (relation_kind, relation(oid)),
+        class::RELATION => {
+            let found = relation(oid).zip(column_name(catalog, oid, column));
+            let of_column = |([schema, name, whole], own): ([Option<String>; 3], String)| {
+                [schema, name, whole.map(|whole| format!("{whole}.{}", quoted(&own)))]
+            };
+            (&*column_kind, found.map(of_column))
+        }
+        class::CONSTRAINT if let Some((table, own)) = catalog.constraint(oid) => {
+            ("table constraint", part(&own.name, table.oid))
+        }
+        class::TRIGGER => {
+            ("trigger", catalog.trigger(oid).and_then(|(on, own)| part(&own.name, on)))
+        }
+        class::POLICY => {
+            let found = policies::all(catalog, database).find(|(_, own)| own.oid == oid);
+            ("policy", found.and_then(|(on, own)| part(&own.name, on.oid)))
+        }
+        class::TYPE if let Some(own) = catalog.type_place(database, oid) => {
+            ("type", Some(placed((own.schema, own.name))))
+        }
+        class::PROC if let Some(own) = catalog.routine(oid) => {
+            let kind = match own.kind {
+                RoutineKind::Procedure => "procedure",
+                RoutineKind::Aggregate(_) => "aggregate",
+                RoutineKind::Function | RoutineKind::Operator(_) | RoutineKind::Cast(_) => {
+                    "function"
+                }
+            };
+            let argument = |oid: Oid| {
+                let name = names.format_type(catalog, oid, None);
+                // The names that SQL's own syntax has for types need no schema.
+                let element = name.trim_end_matches("[]");
+                let is_plain = types::by_name(element).is_some_and(|own| own.oid < 8900)
+                    && !matches!(element, "numeric" | "interval" | "bit" | "json");
+                if is_plain { format!("pg_catalog.{name}") } else { name }
+            };
+            let arguments = Vec::from_iter(own.input_oids().into_iter().map(argument)).join(",");
+            let [schema, _, name] = placed((own.schema, &own.name));
+            (kind, Some([schema, None, name.map(|name| format!("{name}({arguments})"))]))
+        }
+        class::NAMESPACE => ("schema", catalog.schema_name(oid).map(global)),
+        class::DATABASE => ("database", catalog.database(oid).map(|own| global(&own.name))),
+        class::AUTHID => ("role", catalog.role(oid).map(|own| global(&own.name))),
+        class::EXTENSION => ("extension", catalog.extension(oid).map(|own| global(&own.name))),
+        other => {
+            let what = format_args!(
+                "pg_identify_object() for object {oid} of the catalog with OID {other}"
+            );
+            return Err(SqlError::unsupported(what));
+        }
+    };
+    let [schema, name, identity] = found.unwrap_or_default();
+    Ok([Some(kind.to_owned()), schema, name, identity])
 }

@@ -1,7 +1,7 @@
 //! pg_extension, and the views and functions pg_available_extensions and pg_available_extension_versions.
 
-use crate::VirtualContext;
 use crate::row::{Row, Rows};
+use crate::{FunctionInfo, VirtualContext};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::extension::{EXTENSIONS, Extension};
 use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
@@ -27,6 +27,20 @@ fn installed(
     }
     let own = catalog.extension_named(context.database, extension.name)?;
     Some([own.oid, own.schema, own.owner])
+}
+
+/// The built-in functions that the session's database has, each with its schema.
+pub(crate) fn listed_functions<'a>(
+    catalog: &'a Catalog,
+    context: &'a VirtualContext,
+) -> impl Iterator<Item = (&'a FunctionInfo, Oid)> {
+    context.functions.iter().filter_map(|function| match function.extension {
+        None => Some((function, SystemSchema::PgCatalog.oid())),
+        Some(name) => {
+            let [_, schema, _] = installed(Extension::named(name)?, catalog, context)?;
+            Some((function, schema))
+        }
+    })
 }
 
 fn pg_extension(

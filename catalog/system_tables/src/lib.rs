@@ -89,7 +89,7 @@ pub use context::{
     CastInfo, ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, OperatorInfo,
     PreparedInfo, ProvisionalInfo, RangeInfo, SessionInfo, SettingInfo, VirtualContext,
 };
-pub use describe::describe_object;
+pub use describe::{describe_object, identify_object};
 pub use dispatch::rows;
 pub use feeds::{shows_slots, shows_subscriptions};
 pub use publications::column_numbers;

@@ -1,5 +1,6 @@
 //! pg_proc, pg_aggregate and pg_language: the built-in functions and the routines of this database.
 
+use crate::extensions::listed_functions;
 use crate::privileges::acl_column;
 use crate::row::{Row, Rows, vector};
 use crate::{FunctionInfo, VirtualContext};
@@ -8,7 +9,7 @@ use catalog::deparse::routine;
 use catalog::routine::{
     FunctionRef, Language, Parameter, PseudoType, RoutineDescriptor, RoutineKind, RoutineType,
 };
-use catalog::{Catalog, Oid, Securable, SystemSchema, VirtualTable};
+use catalog::{Catalog, Oid, Securable, VirtualTable};
 use datum::{Datum, SqlType};
 use syntax::schema::{Parallel, ParameterMode, Volatility};
 
@@ -78,22 +79,20 @@ fn pg_proc(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) ->
                 .put("proacl", acl_column(Securable::Routine(routine.oid), catalog))
                 .done()
         });
-    context
-        .functions
-        .iter()
-        .filter(|own| context.seeks(own.oid, &own.name))
-        .map(|own| built_in_row(table, own))
+    listed_functions(catalog, context)
+        .filter(|(own, _)| context.seeks(own.oid, &own.name))
+        .map(|(own, schema)| built_in_row(table, own, schema))
         .chain(defined)
         .collect()
 }
 
-fn built_in_row(table: &VirtualTable, f: &FunctionInfo) -> Vec<Datum> {
+fn built_in_row(table: &VirtualTable, f: &FunctionInfo, schema: Oid) -> Vec<Datum> {
     let arguments = f.arguments.iter().map(|oid| Datum::Oid(*oid)).collect();
     let letter = |byte: u8, otherwise: u8| if byte == 0 { otherwise } else { byte };
     Row::new(table)
         .put("oid", f.oid)
         .put("proname", &f.name)
-        .put("pronamespace", SystemSchema::PgCatalog.oid())
+        .put("pronamespace", schema)
         .put("proowner", BOOTSTRAP_ROLE)
         .put("prolang", INTERNAL)
         .put("procost", 1f32)
@@ -213,7 +212,7 @@ fn pg_aggregate(
             .put("aggkind", if direct_arguments.is_some() { b'o' } else { b'n' })
             .put("aggnumdirectargs", direct_arguments.unwrap_or(0))
     };
-    let built_in = context.functions.iter().filter(|f| f.kind == b'a');
+    let built_in = listed_functions(catalog, context).map(|(f, _)| f).filter(|f| f.kind == b'a');
     let defined = catalog.routines_of(context.database).filter_map(|routine| {
         let aggregate = routine.aggregate()?;
         let state = aggregate.state_type.oid();

@@ -15,7 +15,7 @@ pub use commands::{
 pub use connection::{ConnectionInfo, TransactionInfo};
 pub use objects::{
     DefinitionOf, ObjectDefinitions, ObjectKind, ObjectName, ObjectNames, ObjectSizes,
-    PrivilegeInquiry, RelationSize,
+    PrivilegeInquiry, RelationSize, StatisticsView,
 };
 
 use crate::BoundRoutine;

@@ -129,6 +129,8 @@ pub struct FunctionInfo {
     /// Of an ordered-set aggregate.
     pub direct_arguments: Option<i16>,
     pub description: Option<String>,
+    /// The catalogs list it only where this extension is installed.
+    pub extension: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -2,6 +2,7 @@
 
 use super::{TypeName, schema};
 use crate::VirtualContext;
+use crate::extensions::listed_functions;
 use crate::privileges::grants;
 use crate::routines::source;
 use crate::row::{Row, Rows, database, yes_no};
@@ -96,19 +97,21 @@ fn routines(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("dtd_identifier", "0")
             .put("is_null_call", yes_no(is_strict))
     };
-    let built_in = context.functions.iter().filter(|f| matches!(f.kind, b'f' | 0)).map(|f| {
-        let identity = Identity {
-            database,
-            schema: SystemSchema::PgCatalog.name(),
-            name: &f.name,
-            oid: f.oid,
-        };
-        row(identity, Language::Internal, Some((f.returns, f.strict)))
-            .put("routine_type", "FUNCTION")
-            .put("routine_definition", &f.name)
-            .put("is_deterministic", yes_no(f.volatility == b'i'))
-            .put("security_type", "INVOKER")
-    });
+    let built_in = listed_functions(catalog, context)
+        .filter(|(f, _)| matches!(f.kind, b'f' | 0))
+        .map(|(f, schema)| {
+            let identity = Identity {
+                database,
+                schema: catalog.schema_name(schema).unwrap_or_default(),
+                name: &f.name,
+                oid: f.oid,
+            };
+            row(identity, Language::Internal, Some((f.returns, f.strict)))
+                .put("routine_type", "FUNCTION")
+                .put("routine_definition", &f.name)
+                .put("is_deterministic", yes_no(f.volatility == b'i'))
+                .put("security_type", "INVOKER")
+        });
     let defined = accessible(catalog, context).map(|own| {
         let result = (own.kind != RoutineKind::Procedure).then(|| (own.returns.oid(), own.strict));
         row(Identity::of(own, catalog, database), own.language, result)
@@ -140,10 +143,10 @@ fn parameters(
             .put("dtd_identifier", position.to_string())
     };
     let mut rows = Vec::new();
-    for f in context.functions.iter() {
+    for (f, schema) in listed_functions(catalog, context) {
         let identity = Identity {
             database,
-            schema: SystemSchema::PgCatalog.name(),
+            schema: catalog.schema_name(schema).unwrap_or_default(),
             name: &f.name,
             oid: f.oid,
         };

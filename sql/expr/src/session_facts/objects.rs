@@ -169,6 +169,16 @@ pub trait ObjectDefinitions {
         Err(SqlError::not_supported("pg_describe_object()"))
     }
 
+    /// The columns of `pg_identify_object`.
+    fn identify_object(
+        &self,
+        _class: u32,
+        _object: u32,
+        _column: i32,
+    ) -> Result<[Option<String>; 4]> {
+        Err(SqlError::not_supported("pg_identify_object()"))
+    }
+
     /// `pg_class.relfilenode`; `None` for a relation without storage.
     fn relation_filenode(&self, _relation: u32) -> Option<u32> {
         None
@@ -216,9 +226,14 @@ pub trait PrivilegeInquiry {
 
 /// Estimates of stored data.
 pub trait ObjectSizes {
-    /// How many rows the last ANALYZE of a table counted; 0 without one.
-    fn analyzed_rows(&self, _relation: u32) -> Result<i64> {
-        Err(SqlError::not_supported("pg_stat_get_live_tuples()"))
+    /// A column of the object's row in a statistics view. `None` if it has no row there.
+    fn counter(
+        &self,
+        _view: StatisticsView,
+        _object: u32,
+        _column: &str,
+    ) -> Result<Option<datum::Datum>> {
+        Err(SqlError::not_supported("reading statistics in this place"))
     }
 
     /// An estimate in bytes; `None`: no such relation.
@@ -302,4 +317,11 @@ pub enum RelationSize {
     Indexes,
     /// `pg_total_relation_size`.
     Total,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatisticsView {
+    Tables,
+    Indexes,
+    Databases,
 }

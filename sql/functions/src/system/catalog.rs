@@ -347,6 +347,7 @@ fn register_sizes(r: &mut Registry) {
     r.strict("pg_relation_filenode(regclass) oid", |args, call| {
         Ok(call.ctx.facts.object_definitions().relation_filenode(oid(args, 0)?).into())
     });
+    r.volatility(Volatility::Immutable).reads_session = false;
     r.strict("pg_size_pretty(int8) text", |args, _| {
         Ok(size_pretty(crate::args::int8(args, 0)?).into())
     });
@@ -357,12 +358,8 @@ fn register_sizes(r: &mut Registry) {
         }
     });
     r.strict("pg_size_bytes(text) int8", |args, _| size_bytes(text(args, 0)?));
-    r.lenient("pg_column_size(any) int4", |args, _| {
-        Ok(match &args[0] {
-            Datum::Null => Datum::Null,
-            value => Datum::Int4(column_size(value)),
-        })
-    });
+    r.volatility(Volatility::Stable).reads_session = true;
+    r.strict("pg_column_size(any) int4", |args, _| Ok(Datum::Int4(column_size(&args[0]))));
 }
 
 /// About what the value takes stored.
@@ -491,14 +488,12 @@ fn register_odds(r: &mut Registry) {
             .then(|| methods.contains(&method))
             .into())
     });
-    let absent = |_: &[Datum], call: &Invocation<'_>| {
-        Err(SqlError::not_supported(format!("function {}", call.bound.def.name)))
-    };
-    r.strict("pg_stat_get_numscans(oid) int8", absent);
-    r.strict("pg_stat_get_live_tuples(oid) int8", |args, call| {
-        Ok(call.ctx.facts.object_sizes().analyzed_rows(oid(args, 0)?)?.into())
+    let columns = "type text, schema text, name text, identity text";
+    r.set_of("pg_identify_object(oid, oid, int4) record", columns, |args, call| {
+        let definitions = call.ctx.facts.object_definitions();
+        let row = definitions.identify_object(oid(args, 0)?, oid(args, 1)?, int4(args, 2)?)?;
+        Ok(vec![row.into_iter().map(Datum::from).collect()])
     });
-    r.strict("pg_stat_get_dead_tuples(oid) int8", absent);
     r.strict("pg_describe_object(oid, oid, int4) text", |args, call| {
         const PG_PROC: u32 = 1255;
         let (class, object) = (oid(args, 0)?, oid(args, 1)?);

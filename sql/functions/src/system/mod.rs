@@ -2,6 +2,7 @@
 
 pub(crate) mod built_in_routines;
 pub(crate) mod catalog;
+pub(crate) mod counters;
 pub(crate) mod monitoring;
 pub(crate) mod privileges;
 pub(crate) mod replication;

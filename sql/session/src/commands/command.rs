@@ -318,7 +318,7 @@ async fn argument_facts(session: &mut Session, plan: &VersionedPlan) -> SqlResul
         txn,
         deadline: Arc::new(Deadline::at(limits.statement)),
         limits,
-        locks: Arc::default(),
+        seen: Arc::default(),
         in_block,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
     })

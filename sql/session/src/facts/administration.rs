@@ -46,7 +46,7 @@ impl Administration for Facts {
     }
 
     fn blocking_pids(&self, pid: i32) -> expr::Result<Vec<i32>> {
-        Ok(block_on(self.locks.get(&self.server, &self.core))?.blocking(pid))
+        Ok(block_on(self.seen.locks.get(&self.server, &self.core))?.blocking(pid))
     }
 
     fn resolve_conflict(&self, id: &str, choice: &str) -> expr::Result<Option<String>> {

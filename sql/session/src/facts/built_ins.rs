@@ -1,6 +1,8 @@
 //! The built-in functions, operators and casts, as the catalogs list them.
 
+use catalog::extension::Extension;
 use datum::SqlType;
+use expr::routines::{Routine, TypeFunction};
 use expr::{ArgPattern, CoercionContext, Comparison, FuncRef, FunctionKind, Volatility};
 use std::sync::{Arc, LazyLock, OnceLock};
 use system_tables::{CastInfo, FunctionInfo, OperatorInfo};
@@ -70,7 +72,8 @@ pub(super) fn functions() -> Arc<[FunctionInfo]> {
             let all = expr::registry::all_functions().into_iter();
             let callable = all.filter(|f| !f.0.is_operator).map(function);
             let others = expr::routines::type_functions().filter(|own| {
-                expr::registry::functions(own.name).iter().all(|it| it.oid != own.oid)
+                let Routine { name, oid, .. } = &own.routine;
+                expr::registry::functions(name).iter().all(|it| it.oid != *oid)
             });
             callable.chain(others.map(type_function)).collect()
         })
@@ -79,6 +82,14 @@ pub(super) fn functions() -> Arc<[FunctionInfo]> {
 
 fn function(function: FuncRef) -> FunctionInfo {
     let def = function.0;
+    let mut arguments = Vec::from_iter(def.args.iter().map(ArgPattern::oid));
+    let gathered = match (def.args.last(), arguments.last_mut()) {
+        (Some(ArgPattern::Exact(element)), Some(last)) if def.variadic => {
+            *last = SqlType::array_of(element.clone()).oid();
+            true
+        }
+        _ => false,
+    };
     FunctionInfo {
         oid: def.oid,
         name: def.name.to_owned(),
@@ -87,15 +98,13 @@ fn function(function: FuncRef) -> FunctionInfo {
             FunctionKind::Aggregate(_) => b'a',
             FunctionKind::Window(_) => b'w',
         },
-        arguments: def.args.iter().map(ArgPattern::oid).collect(),
+        arguments,
         returns: def.returns.oid(),
         returns_set: def.returns_set(),
-        strict: def.strict,
-        volatility: match def.volatility {
-            Volatility::Immutable => b'i',
-            Volatility::Stable => b's',
-            Volatility::Volatile => b'v',
-        },
+        // The array of the variadic arguments counts as one, and gives NULL if it is NULL.
+        strict: def.strict || gathered && def.args.len() == 1,
+        volatility: letter(def.marking.unwrap_or(def.volatility)),
+        extension: extension_of(def),
         variadic: match def.args.last() {
             Some(last) if def.variadic => last.oid(),
             _ => 0,
@@ -109,15 +118,33 @@ fn function(function: FuncRef) -> FunctionInfo {
     }
 }
 
-fn type_function(routine: expr::routines::Routine) -> FunctionInfo {
+/// By its name, or by the type of an argument or of its result.
+fn extension_of(def: &expr::FunctionDef) -> Option<&'static str> {
+    let of_type = |pattern: &ArgPattern| match pattern {
+        ArgPattern::Exact(ty) if ty.is_of_extension() => Extension::with_type(ty.sql_name()),
+        _ => None,
+    };
+    let by_name = Extension::with_function(def.name).filter(|_| def.name != "gen_random_uuid");
+    by_name.or_else(|| def.args.iter().chain([&def.returns]).find_map(of_type)).map(|own| own.name)
+}
+
+fn letter(volatility: Volatility) -> u8 {
+    match volatility {
+        Volatility::Immutable => b'i',
+        Volatility::Stable => b's',
+        Volatility::Volatile => b'v',
+    }
+}
+
+fn type_function(TypeFunction { routine, volatility, is_strict }: TypeFunction) -> FunctionInfo {
     FunctionInfo {
         oid: routine.oid,
         name: routine.name.to_owned(),
         kind: b'f',
         arguments: routine.arguments,
         returns: routine.returns,
-        strict: true,
-        volatility: b's',
+        strict: is_strict,
+        volatility: letter(volatility),
         ..FunctionInfo::default()
     }
 }

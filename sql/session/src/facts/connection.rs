@@ -74,7 +74,7 @@ impl TransactionInfo for Facts {
             return Ok(Some("in progress".to_owned()));
         }
         // One that has done nothing yet is known to its session alone. A session also shows one that it is committing.
-        let locks = block_on(self.locks.get(&self.server, &self.core))?;
+        let locks = block_on(self.seen.locks.get(&self.server, &self.core))?;
         let has_session = locks.sessions().iter().any(|session| session.txn == id as u64);
         let status = async { Ok(self.server.kv.txn_status(TxnId(id as u64)).await?) };
         let word = match self.wait_for(status)? {

@@ -160,6 +160,15 @@ impl ObjectDefinitions for CatalogScope {
         system_tables::describe_object(&self.catalog, self.spelling(), class, object, column)
     }
 
+    fn identify_object(
+        &self,
+        class: u32,
+        object: u32,
+        column: i32,
+    ) -> expr::Result<[Option<String>; 4]> {
+        system_tables::identify_object(&self.catalog, self.database, class, object, column)
+    }
+
     fn relation_filenode(&self, relation: u32) -> Option<u32> {
         match self
             .catalog

@@ -4,6 +4,7 @@ mod administration;
 mod advisory_locks;
 mod built_ins;
 mod connection;
+mod counters;
 mod definitions;
 mod host;
 mod privileges;
@@ -47,11 +48,18 @@ pub(crate) struct Facts {
     pub snapshot: Option<core_domain::Timestamp>,
     pub deadline: Arc<Deadline>,
     pub limits: Limits,
-    pub locks: Arc<LocksSeen>,
+    pub seen: Arc<Seen>,
     /// In a transaction of several statements.
     pub in_block: bool,
     /// Sequences that this transaction has restarted or altered.
     pub changed_sequences: Vec<u32>,
+}
+
+/// What a statement has asked the other nodes, so that it asks only once.
+#[derive(Default)]
+pub(crate) struct Seen {
+    pub locks: LocksSeen,
+    counters: counters::CountersSeen,
 }
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.

@@ -5,16 +5,18 @@ use super::scope::PG_GLOBAL;
 use crate::server::sizes::Sizes;
 use catalog::builtin::roles::READ_ALL_STATS;
 use catalog::{Privileges, Securable};
-use expr::session_facts::{ObjectKind, ObjectName, ObjectSizes, RelationSize};
+use datum::Datum;
+use expr::session_facts::{ObjectKind, ObjectName, ObjectSizes, RelationSize, StatisticsView};
 use sql_error::SqlResult;
 
 impl ObjectSizes for Facts {
-    fn analyzed_rows(&self, relation: u32) -> expr::Result<i64> {
-        let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
-        cache.note_use();
-        let analysis =
-            self.scope.catalog.table(relation).and_then(|table| own.visible(cache, table.id));
-        Ok(analysis.map_or(0, |own| own.statistics.rows as i64))
+    fn counter(
+        &self,
+        view: StatisticsView,
+        object: u32,
+        column: &str,
+    ) -> expr::Result<Option<Datum>> {
+        self.read_counter(view, object, column)
     }
 
     fn relation_size(&self, relation: u32, which: RelationSize) -> expr::Result<Option<i64>> {

@@ -35,7 +35,7 @@ impl Facts {
     ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
             "pg_locks" | "pg_stat_activity" | "pg_stat_database" | "pg_stat_gssapi" => {
-                Some(self.locks.get(&self.server, &self.core).await?)
+                Some(self.seen.locks.get(&self.server, &self.core).await?)
             }
             _ => None,
         };
@@ -218,7 +218,7 @@ impl Facts {
     }
 
     /// By table OID.
-    fn analyses(&self, context: &VirtualContext) -> HashMap<u32, Arc<Analysis>> {
+    pub(super) fn analyses(&self, context: &VirtualContext) -> HashMap<u32, Arc<Analysis>> {
         let (own, cache) = (self.core.uncommitted.lock(), &self.server.shared.statistics);
         cache.note_use();
         let tables = context.tables(&self.scope.catalog);
@@ -239,7 +239,7 @@ impl Facts {
     }
 
     /// The counters of all nodes, after a warning about those that are missing.
-    fn heard<T>(&self, (counted, unheard): (T, Unheard)) -> T {
+    pub(super) fn heard<T>(&self, (counted, unheard): (T, Unheard)) -> T {
         unheard.warn(&self.core, "statistics", "shown");
         counted
     }
@@ -249,7 +249,7 @@ impl Facts {
         self.core.last_trace.lock().as_deref().map(span_infos).unwrap_or_default()
     }
 
-    fn session_infos(&self, locks: &Locks) -> Vec<SessionInfo> {
+    pub(super) fn session_infos(&self, locks: &Locks) -> Vec<SessionInfo> {
         let known = |micros: i64| (micros != 0).then_some(micros);
         let infos = locks.sessions().iter().map(|session| {
             let idle = session.state.starts_with("idle").then_some(("Client", "ClientRead"));

@@ -319,7 +319,7 @@ fn body_facts(session: &Session) -> SqlResult<Facts> {
         snapshot: None,
         deadline: Arc::new(Deadline::at(limits.statement)),
         limits,
-        locks: Arc::default(),
+        seen: Arc::default(),
         in_block: true,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
     })

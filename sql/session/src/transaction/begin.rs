@@ -433,7 +433,7 @@ fn exec_context(
         snapshot: Some(snapshot),
         deadline: deadline.clone(),
         limits,
-        locks: Arc::default(),
+        seen: Arc::default(),
         in_block: session.txn.block != Block::None,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
     };

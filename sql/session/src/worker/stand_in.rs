@@ -46,7 +46,7 @@ pub(super) fn stand_in(
         snapshot: Some(start.snapshot.at),
         deadline: deadline.clone(),
         limits: Limits::default(),
-        locks: Arc::default(),
+        seen: Arc::default(),
         in_block: false,
         changed_sequences: Vec::new(),
     };
