@@ -22,19 +22,9 @@ use crate::descriptor::table_options;
 use crate::{Catalog, Oid, Result, Rights, SystemSchema};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
+use sql_error::absent::{self, Kind};
 use sql_error::{SqlError, sqlstate};
-use std::collections::HashSet;
-use std::sync::{Arc, LazyLock};
-
-/// PostgreSQL 18's that SQL can call, each with a number of arguments.
-static ABSENT_FUNCTIONS: LazyLock<HashSet<(&str, usize)>> = LazyLock::new(|| {
-    let entries = include_str!("absent_functions.txt").split_whitespace();
-    let pairs = entries.filter_map(|entry| entry.split_once('/'));
-    pairs.filter_map(|(name, count)| Some((name, count.parse().ok()?))).collect()
-});
-
-const ABSENT_TYPES: [&str; 7] =
-    ["aclitem", "cid", "gtsvector", "pg_node_tree", "pg_snapshot", "regcollation", "txid_snapshot"];
+use std::sync::Arc;
 
 /// The role that looks names up, and where.
 #[derive(Clone, Copy)]
@@ -86,7 +76,7 @@ impl NameScope<'_> {
     /// # Errors
     /// 42725.
     pub fn admit_stand_in(self, routine: &RoutineDescriptor, arguments: usize) -> Result<()> {
-        if ABSENT_FUNCTIONS.contains(&(&*routine.name, arguments))
+        if absent::contains(Kind::Function, &format!("{}/{arguments}", routine.name))
             && self.precedes(SystemSchema::PgCatalog.oid(), routine.schema)
             && !self.trusts(routine.owner)
         {
@@ -178,13 +168,15 @@ impl NameScope<'_> {
 }
 
 fn is_absent_relation(name: &str) -> bool {
-    name.starts_with("pg_") && include_str!("absent_relations.txt").lines().any(|own| own == name)
+    name.starts_with("pg_") && absent::contains(Kind::Relation, &format!("pg_catalog.{name}"))
 }
 
 /// The row types of system tables are absent too.
 fn is_absent_type(name: &str) -> bool {
     let element = name.strip_prefix('_').unwrap_or(name);
-    ABSENT_TYPES.contains(&element)
+    // `pg_type` lists `aclitem`, but values of it are text.
+    element == "aclitem"
+        || element != "xid8" && absent::contains(Kind::Type, element)
         || is_absent_relation(element)
         || virtual_tables::lookup("pg_catalog", element).is_some()
 }

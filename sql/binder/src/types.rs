@@ -3,7 +3,7 @@
 use crate::state::Binder;
 use catalog::Relation;
 use datum::{BitString, ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, absent};
 use std::sync::atomic::Ordering;
 use syntax::Result;
 use syntax::ast::{ObjectName, TypeName};
@@ -71,9 +71,10 @@ pub(crate) fn is_any_array(binder: &Binder<'_>, name: &TypeName) -> bool {
 
 fn no_type(binder: &Binder<'_>, name: &TypeName) -> SqlError {
     let word = name.name.name();
-    let known = ["txid_snapshot", "regcollation", "cid"];
-    if known.contains(&word) {
-        return SqlError::unsupported(format!("type {word}")).at(binder.at(name.pos));
+    if name.name.schema().is_none_or(|schema| schema == "pg_catalog")
+        && let Some(error) = absent::refusal(absent::Kind::Type, word)
+    {
+        return error.at(binder.at(name.pos));
     }
     if let Ok(Some(Relation::Virtual(_))) = binder.find_relation(&name.name) {
         return SqlError::unsupported("the row type of a system table").at(binder.at(name.pos));

@@ -4,6 +4,7 @@
 mod activity;
 mod backups;
 mod bulk_loads;
+mod catalog_parity;
 mod chinook;
 mod client_authentication;
 mod clients;

@@ -12,10 +12,8 @@ use crate::registry;
 use crate::tree::{ArgPattern, BoundFunction, Expr, FuncRef, FunctionDef, FunctionKind, Position};
 use datum::{ColumnType, SqlType};
 use sql_error::SqlError;
+use sql_error::absent::{self, Kind};
 use std::sync::Arc;
-
-/// PostgreSQL's functions that are not here at all.
-const UNSUPPORTED: &str = include_str!("unsupported.txt");
 
 impl Resolver<'_> {
     /// A call by (lower-case, unqualified) name; the planner has checked that a qualification is `pg_catalog`.
@@ -204,8 +202,7 @@ impl Resolver<'_> {
 
     /// The error for a call that no function fits.
     pub fn missing(&self, name: &str, args: &[Expr], options: &CallOptions) -> SqlError {
-        if UNSUPPORTED.split_whitespace().any(|known| known == name) {
-            let error = SqlError::not_supported(format!("function {name}"));
+        if let Some(error) = absent_function(name, args) {
             return error.at(options.position);
         }
         let error =
@@ -217,6 +214,25 @@ impl Resolver<'_> {
             )
             .at(options.position)
     }
+}
+
+/// 0A000 if PostgreSQL has a function for this call.
+fn absent_function(name: &str, args: &[Expr]) -> Option<SqlError> {
+    let signature = || signature(name, args.iter().map(Expr::sql_type));
+    let is_only_listed = || {
+        registry::functions(name).is_empty()
+            && crate::routines::type_functions().any(|own| own.routine.name == name)
+    };
+    absent::refusal(Kind::Function, &format!("{name}/{}", args.len()))
+        .or_else(|| absent::refusal(Kind::Function, &signature()))
+        .or_else(|| {
+            is_only_listed().then(|| SqlError::not_supported(format!("calling function {name}")))
+        })
+}
+
+/// As [`absent`] spells it.
+pub(super) fn signature<'t>(name: &str, types: impl Iterator<Item = &'t SqlType>) -> String {
+    format!("{name}({})", Vec::from_iter(types.map(SqlType::catalog_name)).join(","))
 }
 
 pub(super) fn not_unique(name: &str, args: &[Expr], options: &CallOptions) -> SqlError {

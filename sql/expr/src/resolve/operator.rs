@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::registry;
 use crate::tree::{BoundFunction, Expr, FuncRef, Position};
 use datum::{ColumnType, SqlType};
-use sql_error::SqlError;
+use sql_error::{SqlError, absent};
 use std::sync::Arc;
 
 impl Resolver<'_> {
@@ -62,6 +62,10 @@ impl Resolver<'_> {
         let candidate = match choose_built_in(candidates, types, true) {
             Choice::One(candidate) => candidate,
             Choice::None => {
+                let signature = super::function::signature(symbol, types.iter());
+                if let Some(error) = absent::refusal(absent::Kind::Operator, &signature) {
+                    return Err(error.at(position));
+                }
                 return Err(SqlError::new(
                     "42883",
                     format!("operator does not exist: {}", describe()),

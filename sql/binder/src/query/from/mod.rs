@@ -251,6 +251,10 @@ pub(crate) fn readable(
 }
 
 fn missing_relation(binder: &Binder<'_>, name: &ObjectName) -> SqlError {
+    let qualified = format!("{}.{}", name.schema().unwrap_or("pg_catalog"), name.name());
+    if let Some(error) = sql_error::absent::refusal(sql_error::absent::Kind::Relation, &qualified) {
+        return error.at(binder.at(name.pos()));
+    }
     let error = binder.error("42P01", format!("relation \"{name}\" does not exist"), name.pos());
     let later = name.parts.len() == 1
         && binder.ctes.iter().any(|c| c.name == name.name() && !c.is_visible());
