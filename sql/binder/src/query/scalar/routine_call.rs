@@ -497,34 +497,44 @@ pub(crate) fn choose(
 ) -> Result<Option<Placement>> {
     let built_in = routines.first().filter(|_| built_ins.is_some()).map(|own| own.name.as_str());
     let name = built_in.unwrap_or(name);
-    Resolver::choose_overload(name, &overloads(routines), built_ins, args, options).or_else(
-        |error| {
-            let has_built_in = built_ins.is_some() && Resolver::exists(name);
-            let is_positional = !options.variadic && options.names.iter().all(Option::is_none);
-            let chosen =
-                choose_by_domains(routines, args).filter(|_| is_positional && !has_built_in);
-            chosen.map(Some).ok_or(error)
-        },
-    )
+    let mut overloads = overloads(routines);
+    if options.names.iter().all(Option::is_none) {
+        rule_out_by_domains(&mut overloads, routines, args);
+    }
+    Resolver::choose_overload(name, &overloads, built_ins, args, options)
 }
 
-/// Overloads that differ only in domains look alike to the resolver. A call means the one that has the types of its
-/// arguments, or else the one that has their base types.
-fn choose_by_domains(routines: &[&Arc<RoutineDescriptor>], args: &[Expr]) -> Option<Placement> {
-    // With defaults or VARIADIC, a call can be ambiguous for another reason.
-    let is_optional =
-        |own: &Parameter| own.default.is_some() || own.mode == ParameterMode::Variadic;
-    if routines.iter().any(|routine| passed(routine).any(is_optional)) {
-        return None;
+/// Overloads of one schema that differ only in domains look alike to the resolver. A call means the one that has the types of
+/// its arguments, or else the one with the fewest domains. The others lose their parameters, so that the call fits none of them.
+fn rule_out_by_domains(
+    overloads: &mut [Overload<'_>],
+    routines: &[&Arc<RoutineDescriptor>],
+    args: &[Expr],
+) {
+    let is_domain =
+        |own: &&Parameter| matches!(&own.ty, RoutineType::Concrete(ty) if ty.domain.is_some());
+    let domains = |routine: &RoutineDescriptor| passed(routine).filter(is_domain).count();
+    if routines.iter().all(|routine| domains(routine) == 0) {
+        return;
     }
-    let with_types = |oid_of: fn(&Expr) -> u32| {
-        routines
-            .iter()
-            .position(|routine| passed(routine).map(|own| own.ty.oid()).eq(args.iter().map(oid_of)))
+    let misfit = |routine: &RoutineDescriptor| {
+        let is_exact =
+            passed(routine).map(|own| own.ty.oid()).eq(args.iter().map(|arg| arg.ty().oid()));
+        (!is_exact, domains(routine))
     };
-    let overload =
-        with_types(|arg| arg.ty().oid()).or_else(|| with_types(|arg| arg.sql_type().oid()))?;
-    Some(Placement { overload, parameters: (0..args.len()).collect(), collects: false })
+    let look_alike = |a: &RoutineDescriptor, b: &RoutineDescriptor| {
+        let look = |own: &Parameter| (pattern(&own.ty), own.mode == ParameterMode::Variadic);
+        a.schema == b.schema && passed(a).map(look).eq(passed(b).map(look))
+    };
+    for (overload, routine) in overloads.iter_mut().zip(routines) {
+        if overload.parameters.len() == args.len()
+            && routines
+                .iter()
+                .any(|rival| look_alike(rival, routine) && misfit(rival) < misfit(routine))
+        {
+            (overload.parameters, overload.is_variadic) = (Vec::new(), false);
+        }
+    }
 }
 
 /// `routines` are in the order of the search path.
