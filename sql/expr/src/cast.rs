@@ -11,6 +11,7 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
 use crate::routines::{self, display_name, type_oid};
 use crate::tree::bound_cast::Method;
+use crate::tree::keys::has_stable_output;
 use crate::tree::{BoundCast, Volatility};
 use crate::work::weight_of;
 use datum::blanks::TrimBlanks;
@@ -235,16 +236,6 @@ impl BoundCast {
             None => test(&self.from.ty, &self.to.ty),
         }
     }
-}
-
-/// Whether PostgreSQL marks the output function of `ty`, or of its elements, as STABLE.
-pub(crate) fn has_stable_output(ty: &SqlType) -> bool {
-    use SqlType::{Date, Defined, Interval, Money, Range, Record, Timestamp, Timestamptz};
-    let element = ty.element_type();
-    let ty = element.as_ref().unwrap_or(ty);
-    ty.is_reg()
-        || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money)
-        || matches!(ty, Record | Defined(_) | Range(_) | SqlType::Multirange(_))
 }
 
 fn has_stable_input(ty: &SqlType) -> bool {

@@ -3,7 +3,7 @@
 pub(crate) mod bound_cast;
 mod constraints;
 mod function;
-mod keys;
+pub(crate) mod keys;
 mod operands;
 mod same;
 pub(crate) mod value_set;

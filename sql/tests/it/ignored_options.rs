@@ -100,7 +100,7 @@ async fn what_cannot_be_answered_is_refused() {
     let mut c = Database::new().connect().await;
     c.run("create table t (id int)").await;
     for sql in [
-        "select pg_stat_get_dead_tuples('t'::regclass)",
+        "select pg_stat_get_mod_since_analyze('t'::regclass)",
         "select pg_get_functiondef(oid) from pg_proc where proname = 'lower'",
         "select current_setting('last_guarantee')",
         "select 'a' ~ '(?b)a+'",

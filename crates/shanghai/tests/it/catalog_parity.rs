@@ -113,6 +113,10 @@ fn system_relations_have_the_columns_of_postgresql() {
         let substitute = COLUMN_TYPES.iter().find(|(own, _)| *own == ty);
         let substitute = substitute.map(|(_, own)| format!("{number} {own}"));
         let own = ours.get(*entry);
+        // It keeps the columns of 15 that 18 has dropped, because released programs read them.
+        if entry.starts_with("pg_catalog.pg_stat_bgwriter.") {
+            return own.is_none_or(|own| !own.ends_with(ty));
+        }
         !absent::contains(Kind::Relation, entry.rsplit_once('.').unwrap().0)
             && own != Some(properties)
             && own.is_none_or(|own| Some(own) != substitute.as_ref())
@@ -125,7 +129,8 @@ fn system_relations_have_the_columns_of_postgresql() {
 fn what_is_absent_is_refused_by_name() {
     let node = crate::node();
     let mut statements = Vec::new();
-    for entry in absent::entries(Kind::Function) {
+    // The binder answers `pg_collation_for` itself.
+    for entry in absent::entries(Kind::Function).filter(|entry| *entry != "pg_collation_for/1") {
         let Some((name, count)) = entry.split_once('/') else { continue };
         let arguments = vec!["NULL::void"; count.parse().unwrap()].join(", ");
         statements.push((format!("SELECT pg_catalog.\"{name}\"({arguments})"), name));

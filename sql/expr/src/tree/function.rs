@@ -285,7 +285,7 @@ impl BoundFunction {
     pub(crate) fn is_immutable_by_marking(&self) -> bool {
         // PostgreSQL inlines this operator as a cast to text.
         if self.def.name == "||" && self.def.args.contains(&ArgPattern::AnyNonArray) {
-            return !self.arg_types.iter().any(|own| crate::cast::has_stable_output(&own.ty));
+            return !self.arg_types.iter().any(|own| super::keys::has_stable_output(&own.ty));
         }
         self.def.marking == Some(Volatility::Immutable) && !self.def.reads_session
     }

@@ -7,7 +7,7 @@
 use super::{Expr, Volatility};
 use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
-use datum::{ByteaOutput, Datum, TimeZone, TypeContext};
+use datum::{ByteaOutput, Datum, SqlType, TimeZone, TypeContext};
 
 impl Expr {
     /// Whether a definition that needs an immutable expression may have this one.
@@ -57,4 +57,14 @@ impl Expr {
             _ => false,
         }
     }
+}
+
+/// Whether PostgreSQL marks the output function of `ty`, or of its elements, as STABLE.
+pub(crate) fn has_stable_output(ty: &SqlType) -> bool {
+    use SqlType::{Date, Defined, Interval, Money, Range, Record, Timestamp, Timestamptz};
+    let element = ty.element_type();
+    let ty = element.as_ref().unwrap_or(ty);
+    ty.is_reg()
+        || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money)
+        || matches!(ty, Record | Defined(_) | Range(_) | SqlType::Multirange(_))
 }
