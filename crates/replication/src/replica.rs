@@ -112,7 +112,7 @@ pub struct Replica {
     rest: Mutex<Option<Rest>>,
     /// One change of membership at a time.
     pub(crate) changing: tokio::sync::Mutex<()>,
-    /// One split or transfer at a time: both do without the lease meanwhile.
+    /// One split, transfer or change of voters at a time. The first two do without the lease meanwhile.
     moving: tokio::sync::Mutex<()>,
     /// Read by entries of other ranges' logs that write here, written by whatever they must not meet.
     guests: Arc<tokio::sync::RwLock<()>>,

@@ -285,6 +285,8 @@ impl Replica {
     }
 
     async fn set_voters(&self, voters: BTreeSet<ReplicaId>) -> Result<()> {
+        // A transfer to a voter that is being removed would leave the range without a leader.
+        let _moving = self.moving.lock().await;
         tracing::info!(range = %self.range(), ?voters, "changing a range's voters");
         self.change_members(ChangeMembers::ReplaceAllVoters(voters)).await
     }

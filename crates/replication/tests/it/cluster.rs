@@ -123,6 +123,23 @@ async fn a_lost_node_is_replaced_and_its_replica_goes_when_it_comes_back() {
     eventually("and its data", || contents(&*cluster.engines[&lost]).is_empty()).await;
 }
 
+#[apply(simulated!)]
+async fn a_transfer_to_a_voter_that_is_being_removed_is_refused() {
+    let cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], tuning()).await;
+    cluster.put(RANGE, "k", "v").await;
+    let (leader, replica) = cluster.leader(RANGE).await;
+    let leaving = if leader == 3 { 2 } else { 3 };
+    let staying = Vec::from_iter((1..=3).filter(|id| *id != leaving).map(NodeId));
+    let all = peers(&[1, 2, 3]);
+    let (removal, transfer) = futures::join!(
+        replica.reconcile(&staying, &all, &|_| true),
+        replica.transfer_to(NodeId(leaving))
+    );
+    removal.unwrap();
+    assert!(matches!(transfer, Err(ReplicationError::Refused(_))), "{transfer:?}");
+    assert_ne!(replica.leadership(), Leadership::Follower);
+}
+
 /// It sends no heartbeats, so no answer tells it of the later term.
 #[apply(simulated!)]
 async fn a_leader_that_is_removed_during_its_transfer_goes() {
