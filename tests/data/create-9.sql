@@ -12,6 +12,8 @@ ALTER ROLE lead IN DATABASE guarded SET trusted_owner = on;
 ALTER SYSTEM SET max_prepared_transactions = 50;
 CREATE TABLE called (function regprocedure, operator regoperator);
 INSERT INTO called VALUES ('uuidv7()', '~=(polygon, polygon)');
+CREATE TABLE terms (term interval PRIMARY KEY, id uuid DEFAULT uuid_in(md5('a')::cstring));
+INSERT INTO terms VALUES ('infinity'), ('-infinity');
 GRANT TRIGGER ON called TO ann;
 SET ROLE ann;
 CREATE TRIGGER unchanged BEFORE UPDATE ON called FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
