@@ -142,3 +142,26 @@ async fn a_session_at_15_does_not_see_maintain_but_revokes_it() {
     ])
     .await;
 }
+
+/// A node of the previous release would print an infinite interval as a finite one, and knows no `cstring`.
+#[tokio::test(flavor = "multi_thread")]
+async fn infinite_intervals_and_new_functions_wait_for_the_upgrade() {
+    for (cluster_version, answers) in [
+        (8, ["ERROR 22007", "ERROR 22008", "ERROR 22008", "ERROR 55000"]),
+        (9, ["infinity", "infinity", "infinity", "CREATE TABLE"]),
+    ] {
+        let db = Database::with(|options| options.cluster_version = cluster_version);
+        db.connect().await.run("alter database shanghai set postgresql_version = 18").await;
+        let mut c = db.connect().await;
+        let statements = [
+            "select interval 'infinity'",
+            "select timestamp 'infinity' - timestamp '2024-01-01'",
+            "select interval '1 day' * 'inf'::float8",
+            "create table t (n int default hashint4(1))",
+        ];
+        for (sql, expected) in statements.into_iter().zip(answers) {
+            let answer = c.run(sql).await;
+            assert!(answer.starts_with(expected), "{sql} at {cluster_version}: {answer}");
+        }
+    }
+}
