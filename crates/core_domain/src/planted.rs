@@ -127,6 +127,8 @@ listed_enum! {
         ChangesIgnoreLargeCommits,
         /// All writers of a row put the same key into the queue of a vector index.
         VectorQueueKeysAreShared,
+        /// The oracle's counters take back values although later ones have been taken.
+        CountersTakeAnyValuesBack,
     }
 }
 

@@ -41,6 +41,8 @@ pub enum Feature {
     ApplyPacing,
     /// Headings in change logs, and a prepared transaction's log entry in rows of its own.
     ExtendedChangeLogs,
+    /// Counters at the timestamp oracle.
+    Counters,
 }
 
 impl Feature {
@@ -53,6 +55,7 @@ impl Feature {
             | Self::IdleWriters
             | Self::ApplyPacing
             | Self::ExtendedChangeLogs
+            | Self::Counters
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -66,6 +69,7 @@ impl fmt::Display for Feature {
             Self::IdleWriters => "writers that let garbage collection pass",
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
+            Self::Counters => "ordered sequences",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",

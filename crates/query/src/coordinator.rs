@@ -24,6 +24,8 @@ use crate::waits::LockWaits;
 use async_trait::async_trait;
 use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
+use core_domain::kv::{Counter, CounterAnswer, CounterCall, CounterOp, Counters};
+use core_domain::version::Feature;
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvResult, KvStore, KvTransaction, LockWait, NodeId, OtherWaits,
     PointRead, RangeAdmin, RangeId, ReadWish, SharedSnapshot, Span, Timestamp, TimestampOracle,
@@ -32,7 +34,7 @@ use core_domain::{
 use placement::{
     Liveness, LocalNode, NodePool, PeerList, Placement, Quiescence, SendTuning, Snapshots,
 };
-use replication::Store;
+use replication::{Leadership, SYSTEM_RANGE, Store};
 use std::sync::Arc;
 use std::time::Duration;
 use transactions::{Evaluator, RangeRequest};
@@ -261,6 +263,34 @@ impl TimestampOracle for TxnCoordinator {
 
     async fn advance_oracle(&self, timestamp: Timestamp) -> KvResult<()> {
         self.context.oracle.advance_oracle(timestamp).await
+    }
+}
+
+#[async_trait]
+impl Counters for TxnCoordinator {
+    fn has_counters(&self) -> bool {
+        self.context.sender.transport.cluster_version().allows(Feature::Counters)
+    }
+
+    fn are_counters_remote(&self) -> bool {
+        !matches!(self.context.sender.store.leadership(SYSTEM_RANGE), Leadership::Serving { .. })
+    }
+
+    fn try_take(&self, counter: &Counter) -> Option<i64> {
+        let sender = &self.context.sender;
+        sender.evaluator().try_take(&*sender.store.group(SYSTEM_RANGE)?, counter)
+    }
+
+    async fn call_counter(&self, call: CounterCall, by_quorum: bool) -> KvResult<CounterAnswer> {
+        self.context.oracle.call_counter(call, by_quorum).await
+    }
+
+    fn give_back(&self, counter: Counter, taken_at: Timestamp, count: u64) {
+        // A session may be dropped after its node's runtime.
+        if tokio::runtime::Handle::try_current().is_ok() {
+            let op = CounterOp::GiveBack { taken_at, count };
+            self.context.oracle.tell_counter(CounterCall { counter, op });
+        }
     }
 }
 

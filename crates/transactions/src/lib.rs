@@ -42,6 +42,7 @@
 pub mod clock;
 mod commit;
 mod context;
+mod counters;
 mod disk_space;
 mod evaluator;
 mod group;

@@ -17,11 +17,13 @@
 //! request, so a node that has seen a timestamp knows of every such commit below it (rule 22).
 
 use crate::clock::ClusterClock;
+use crate::counters::CounterTable;
 use crate::group::{Group, not_leader};
 use crate::oracle_record::{WINDOW_MAX, put_timeline, put_window, read_timeline, read_window};
 use crate::request::RangeError;
 use core_domain::facts::Tap;
 use core_domain::fail_points::FailPoint;
+use core_domain::kv::{Counter, CounterCall, Run};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::timeline::Anchor;
 use core_domain::{CLOCK_OFFSET_MAX, Clock, Timeline, Timestamp};
@@ -75,6 +77,7 @@ struct Serving {
     reserving: bool,
     /// By `try_draw`, since somebody looked.
     drawn_here: u64,
+    counters: CounterTable,
 }
 
 pub(crate) enum Drawn {
@@ -161,6 +164,34 @@ impl Oracle {
             serving.allocate(first, count);
             serving.drawn_here += count;
             may_draw(system, serving.term).then_some(Timestamp(first))
+        }
+    }
+
+    /// The next value of `counter`, without waiting.
+    pub fn try_take(&self, system: &dyn Group, counter: &Counter) -> Option<i64> {
+        let mut serving = self.serving.lock();
+        let serving = serving.as_mut()?;
+        // The lock keeps other calls out, so the value may leave if the lease held at any moment since this call began.
+        may_draw(system, serving.term).then(|| serving.counters.take_one(counter))?
+    }
+
+    /// Carries out `calls`, which have the timestamps from `first` on. `None` in another term.
+    pub fn call_counters(
+        &self,
+        term: u64,
+        calls: &[CounterCall],
+        first: Timestamp,
+    ) -> Option<Vec<Run>> {
+        let mut serving = self.serving.lock();
+        let counters = &mut serving.as_mut().filter(|serving| serving.term == term)?.counters;
+        let calls = calls.iter().zip(first.0..);
+        Some(calls.map(|(call, at)| counters.apply(call, Timestamp(at))).collect())
+    }
+
+    /// Drops the values of all counters.
+    pub fn clear_counters(&self) {
+        if let Some(serving) = self.serving.lock().as_mut() {
+            serving.counters = CounterTable::new(Timestamp(serving.next));
         }
     }
 
@@ -288,6 +319,7 @@ impl Oracle {
             latency: Duration::ZERO,
             reserving: false,
             drawn_here: 0,
+            counters: CounterTable::new(Timestamp(window_end)),
         });
         Ok(())
     }

@@ -4,6 +4,7 @@
 use crate::lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 use crate::record::Outcome;
 use core_domain::history::{Export, ExportPage};
+use core_domain::kv::{CounterCall, Run};
 use core_domain::{
     ChangeList, Generation, Key, KvError, LockMode, LockedValue, NodeId, PackedWrites, RangeId,
     ReadSpan, Span, SpansPage, Timestamp, TxnId, TxnStatus, Value, WaitPolicy, WriteRef,
@@ -181,6 +182,8 @@ pub enum RangeRequest {
     Changes(ChangesRequest),
     /// As `Report`, and a transaction that began at `writer` may still write. From format 9.
     ReportWithWriter { node: NodeId, oldest: Timestamp, writer: Timestamp },
+    /// System range only: as `Draw`, and then `calls`, each of which has one of the first timestamps → `Counted`.
+    Count { count: u32, calls: Vec<CounterCall> },
 }
 
 /// Asks where versions above `after` and up to `at` may be.
@@ -282,9 +285,10 @@ impl RangeRequest {
             | Self::PassFences { .. }
             | Self::CutOff { .. } => "schema fence",
             Self::BulkWrite { .. } => "bulk write",
-            Self::Draw { .. } | Self::Lease { .. } | Self::AdvanceOracle { .. } => {
-                "allocate timestamps"
-            }
+            Self::Draw { .. }
+            | Self::Count { .. }
+            | Self::Lease { .. }
+            | Self::AdvanceOracle { .. } => "allocate timestamps",
             Self::Export(_) => "export",
             Self::Changes(_) => "list changes",
             Self::ChangeOwners { .. } => "change boundary",
@@ -353,6 +357,12 @@ pub enum RangeResponse {
     /// Nothing was read: the reader needs a new snapshot.
     Newer,
     Changes(Box<ChangeList>),
+    /// As `Drawn`, with the values of each call.
+    Counted {
+        first: Timestamp,
+        catalog: Timestamp,
+        values: Vec<Run>,
+    },
 }
 
 /// Another transaction's intent that is in the way.

@@ -14,6 +14,7 @@
 //! conditions.rs   KvCommitConditions  what must hold for the commit to succeed
 //! no_wait.rs      KvNoWait            statements on one row, without a future
 //! store.rs        KvStore             with TimestampOracle, WaitGraph and RangeAdmin
+//! counters.rs     Counters            values in one order for all nodes
 //! ```
 //!
 //! An UPDATE calls `begin_statement`, `lock` and `put`, and then its transaction calls `commit`. Constraints, rows, types and
@@ -21,6 +22,7 @@
 
 mod committed;
 mod conditions;
+mod counters;
 mod locks;
 mod no_wait;
 mod reads;
@@ -32,6 +34,7 @@ mod writes;
 
 pub use committed::{ChangeList, Changes, KvCommitted, RangeVersion};
 pub use conditions::{CommitCheck, KvCommitConditions};
+pub use counters::{Counter, CounterAnswer, CounterCall, CounterOp, Counters, Run};
 pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;
 pub use reads::{KvReads, PointRead, ReadAt, ScanOptions, ScanPage};

@@ -1,6 +1,6 @@
 //! What a node offers outside a transaction.
 
-use super::{KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions};
+use super::{Counters, KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions};
 use crate::consistency::ReadWish;
 use crate::error::KvResult;
 use crate::handoff::HandOff;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Begins transactions, and serves the reads that need none.
 #[async_trait]
-pub trait KvStore: TimestampOracle + WaitGraph + RangeAdmin {
+pub trait KvStore: TimestampOracle + Counters + WaitGraph + RangeAdmin {
     async fn begin(&self, options: TxnOptions) -> KvResult<Arc<dyn KvTransaction>>;
 
     /// A read-only transaction whose statement has the snapshot of one on another node.

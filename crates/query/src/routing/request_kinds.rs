@@ -8,7 +8,7 @@ use transactions::{BulkPart, RangeRequest, Write};
 /// How many requests it counts as, when leaders follow the workload.
 pub(crate) fn weight(request: &RangeRequest) -> u64 {
     match request.innermost() {
-        RangeRequest::Draw { count, .. } => u64::from(*count),
+        RangeRequest::Draw { count, .. } | RangeRequest::Count { count, .. } => u64::from(*count),
         RangeRequest::Export(_) => 0,
         _ => 1,
     }
@@ -19,6 +19,7 @@ pub(crate) fn is_quick(request: &RangeRequest) -> bool {
     matches!(
         request.innermost(),
         RangeRequest::Draw { .. }
+            | RangeRequest::Count { .. }
             | RangeRequest::Lease { .. }
             | RangeRequest::Get { .. }
             | RangeRequest::GetVersion { .. }
@@ -85,7 +86,7 @@ pub(crate) fn first_version(request: &RangeRequest) -> u32 {
         | R::WithLateLocks { .. }
         | R::WithTimestamp(..)
         | R::Changes(..) => 8,
-        R::ReportWithWriter { .. } => 9,
+        R::ReportWithWriter { .. } | R::Count { .. } => 9,
     };
     of(request).max(of(request.innermost()))
 }
@@ -204,6 +205,8 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::ChangeOwners { .. }
         | RangeRequest::InGeneration { .. }
         | RangeRequest::Lease { .. }
+        // Repeated, it only leaves a gap.
+        | RangeRequest::Count { .. }
         | RangeRequest::Draw { .. } => false,
     }
 }
@@ -229,7 +232,9 @@ pub(crate) fn count_round_trips(
     let asks_majority = has_effects(request) || matches!(request, RangeRequest::Confirmed(_));
     match (u32::from(is_remote) + u32::from(is_replicated && asks_majority), request.innermost()) {
         (0, _) => {}
-        (trips, RangeRequest::Draw { .. }) => before.add_to_oracle(trips),
+        (trips, RangeRequest::Draw { .. } | RangeRequest::Count { .. }) => {
+            before.add_to_oracle(trips)
+        }
         (trips, _) => before.add(trips),
     }
 }

@@ -612,6 +612,7 @@ impl RangeSender {
             | RangeRequest::IfNewest(_)
             | RangeRequest::Changes(_)
             | RangeRequest::Lease { .. }
+            | RangeRequest::Count { .. }
             | RangeRequest::Draw { .. } => {}
         }
         (request, timeout)

@@ -4,7 +4,7 @@
 //! draws share one call; a draw joins only a call that is not yet sent (protocol.md, rule 12), or
 //! it could get a number older than its own question. While a call is under way the next draws gather,
 //! but not for long: over a distance, calls overlap. Draws that a majority confirms have batches of their
-//! own.
+//! own. Calls of the oracle's counters join the same batches.
 
 use crate::routing::local::interrupted;
 use crate::routing::sender::{RangeSender, surprise};
@@ -12,6 +12,7 @@ use crate::timestamp::draws::Draws;
 use crate::timestamp::lease::EpochLease;
 use admission::wait_limit;
 use async_trait::async_trait;
+use core_domain::kv::{CounterAnswer, CounterCall, Run};
 use core_domain::{KvError, KvResult, RoundTrips, Timestamp};
 use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
@@ -39,8 +40,8 @@ pub(crate) struct OracleClient {
 
 #[derive(Default)]
 struct Batch {
-    /// Not yet sent: how many timestamps each wants.
-    waiting: Vec<(u32, oneshot::Sender<KvResult<Timestamp>>)>,
+    /// Not yet sent.
+    waiting: Vec<Waiter>,
     /// All draws until now, and those of them that were sent.
     asked: u64,
     sent: u64,
@@ -48,6 +49,13 @@ struct Batch {
     besides: usize,
     /// A majority confirms that the oracle still was one.
     by_quorum: bool,
+}
+
+struct Waiter {
+    /// Of timestamps. A call has one.
+    count: u32,
+    call: Option<CounterCall>,
+    answer: oneshot::Sender<KvResult<CounterAnswer>>,
 }
 
 impl OracleClient {
@@ -165,20 +173,45 @@ impl OracleClient {
         self.sender.to_range(SYSTEM_RANGE, RangeRequest::AdvanceOracle { above }).await.map(drop)
     }
 
+    pub(crate) async fn call_counter(
+        &self,
+        call: CounterCall,
+        by_quorum: bool,
+    ) -> KvResult<CounterAnswer> {
+        self.ask(if by_quorum { &self.confirmed } else { &self.batch }, 1, Some(call)).await
+    }
+
+    /// Sends `call` with the next batch, and ignores the answer.
+    pub(crate) fn tell_counter(&self, call: CounterCall) {
+        self.join(&self.batch, Waiter { count: 1, call: Some(call), answer: oneshot::channel().0 });
+    }
+
+    /// Returns the waiter's number, and whether a majority confirms the batch.
+    fn join(&self, shared: &Arc<Mutex<Batch>>, waiter: Waiter) -> (u64, bool) {
+        let mut batch = shared.lock();
+        batch.waiting.push(waiter);
+        batch.asked += 1;
+        if !batch.under_way {
+            batch.under_way = true;
+            tokio::spawn(draw_batches(self.sender.clone(), shared.clone()));
+        }
+        (batch.asked, batch.by_quorum)
+    }
+
     /// The first of `count` consecutive ones.
     async fn draw_with(&self, shared: &Arc<Mutex<Batch>>, count: u32) -> KvResult<Timestamp> {
+        Ok(self.ask(shared, count, None).await?.at)
+    }
+
+    async fn ask(
+        &self,
+        shared: &Arc<Mutex<Batch>>,
+        count: u32,
+        call: Option<CounterCall>,
+    ) -> KvResult<CounterAnswer> {
         let _span = telemetry::trace::span("timestamp oracle");
         let (trips, (answer, mut answered)) = (RoundTrips::current(), oneshot::channel());
-        let (number, by_quorum) = {
-            let mut batch = shared.lock();
-            batch.waiting.push((count, answer));
-            batch.asked += 1;
-            if !batch.under_way {
-                batch.under_way = true;
-                tokio::spawn(draw_batches(self.sender.clone(), shared.clone()));
-            }
-            (batch.asked, batch.by_quorum)
-        };
+        let (number, by_quorum) = self.join(shared, Waiter { count, call, answer });
         let answer = match tokio::time::timeout(GATHERING_MAX, &mut answered).await {
             Ok(answer) => answer,
             Err(_) => {
@@ -201,12 +234,12 @@ impl OracleClient {
                 answer.map_err(|interrupt| interrupted(SYSTEM_RANGE, interrupt))?
             }
         };
-        let first = answer.unwrap_or(Err(KvError::ShuttingDown))?;
-        self.note_latest(Timestamp(first.0 + u64::from(count) - 1));
+        let answer = answer.unwrap_or(Err(KvError::ShuttingDown))?;
+        self.note_latest(Timestamp(answer.at.0 + u64::from(count) - 1));
         let is_remote = self.sender.is_led_elsewhere(SYSTEM_RANGE);
         let asks_majority = by_quorum && !self.sender.store.is_alone();
         trips.add_to_oracle(u32::from(is_remote) + u32::from(asks_majority));
-        Ok(first)
+        Ok(answer)
     }
 }
 
@@ -225,30 +258,41 @@ async fn draw_batches(sender: Arc<RangeSender>, shared: Arc<Mutex<Batch>>) {
 }
 
 async fn draw_waiting(sender: &RangeSender, shared: &Mutex<Batch>) {
-    let (waiting, by_quorum) = {
+    let (mut waiting, by_quorum) = {
         let mut batch = shared.lock();
         let (unsent, joined) = (batch.asked - batch.sent, batch.waiting.len() as u64);
         assert_eq!(unsent, joined, "rule 12: a batch holds exactly the requests not yet sent");
         batch.sent = batch.asked;
         (std::mem::take(&mut batch.waiting), batch.by_quorum)
     };
-    let count = waiting.iter().map(|(count, _)| count).sum();
+    let count = waiting.iter().map(|waiter| waiter.count).sum();
     if count == 0 {
         return;
     }
-    let draw = RangeRequest::Draw { count, changes: false };
+    // The calls have the first timestamps, and stay in their order.
+    waiting.sort_by_key(|waiter| waiter.call.is_none());
+    let calls: Vec<CounterCall> = waiting.iter().map_while(|waiter| waiter.call).collect();
+    let draw = match calls.is_empty() {
+        true => RangeRequest::Draw { count, changes: false },
+        false => RangeRequest::Count { count, calls },
+    };
     let request = if by_quorum { RangeRequest::Confirmed(Box::new(draw)) } else { draw };
-    let mut drawn = match sender.to_range(SYSTEM_RANGE, request).await {
+    let (mut drawn, values) = match sender.to_range(SYSTEM_RANGE, request).await {
         Ok(RangeResponse::Drawn { first, catalog }) => {
             sender.evaluator().hear_of_epoch(catalog);
-            Ok(first)
+            (Ok(first), Vec::new())
         }
-        Ok(other) => Err(surprise("a draw", &other)),
-        Err(error) => Err(error),
+        Ok(RangeResponse::Counted { first, catalog, values }) => {
+            sender.evaluator().hear_of_epoch(catalog);
+            (Ok(first), values)
+        }
+        Ok(other) => (Err(surprise("a draw", &other)), Vec::new()),
+        Err(error) => (Err(error), Vec::new()),
     };
-    for (count, answer) in waiting {
+    let values = values.into_iter().chain(std::iter::repeat(Run::default()));
+    for (Waiter { count, answer, .. }, values) in waiting.into_iter().zip(values) {
         // Whoever asked may be gone; the numbers are not used again.
-        let _ = answer.send(drawn.clone());
+        let _ = answer.send(drawn.clone().map(|at| CounterAnswer { values, at }));
         drawn = drawn.map(|first| Timestamp(first.0 + u64::from(count)));
     }
 }

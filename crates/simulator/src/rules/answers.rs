@@ -112,8 +112,10 @@ impl Model {
                     .try_for_each(|(key, value)| self.on_grant(&grant, key, value))?;
             }
             (
-                &(Request::Draw { count, .. } | Request::Lease { count }),
-                &Response::Drawn { first, catalog },
+                &(Request::Draw { count, .. }
+                | Request::Lease { count }
+                | Request::Count { count, .. }),
+                &(Response::Drawn { first, catalog } | Response::Counted { first, catalog, .. }),
             ) => {
                 self.timestamps.check_fresh("a new timestamp", first, received)?;
                 self.timestamps

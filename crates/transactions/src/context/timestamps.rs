@@ -4,6 +4,7 @@ use super::RangeContext;
 use super::proposal::Obstacle;
 use crate::oracle::{Drawn, has_other_voters};
 use crate::request::{RangeError, RangeRequest};
+use core_domain::kv::{CounterCall, Run};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, Timestamp};
@@ -80,11 +81,26 @@ impl RangeContext<'_> {
         }
     }
 
-    /// Returns once a timestamp above `above` has been allocated.
+    /// Carries out `calls`, for which the timestamps from `first` on have been allocated (rule 26).
+    pub(crate) async fn call_counters(
+        &self,
+        calls: &[CounterCall],
+        first: Timestamp,
+    ) -> Result<Vec<Run>, RangeError> {
+        let admission = self.admit().await?;
+        match self.node.oracle.call_counters(admission.term, calls, first) {
+            Some(values) if self.still(&admission).await? => Ok(values),
+            _ => Err(self.not_leader()),
+        }
+    }
+
+    /// Returns once a timestamp above `above` has been allocated. The data may then be another cluster's, with other
+    /// counters under the same ids.
     pub(crate) async fn advance_oracle(&self, above: Timestamp) -> Result<(), RangeError> {
         while self.draw(1, false).await? <= above {
             self.node.oracle.skip_past(above);
         }
+        self.node.oracle.clear_counters();
         Ok(())
     }
 

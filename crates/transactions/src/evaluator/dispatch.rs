@@ -146,6 +146,12 @@ impl Evaluator {
                 let first = Box::pin(range.draw(count, changes)).await?;
                 Ok(RangeResponse::Drawn { first, catalog: self.node.oracle.catalog_changed() })
             }
+            RangeRequest::Count { count, calls } => {
+                let first = Box::pin(range.draw(count, false)).await?;
+                let values = Box::pin(range.call_counters(&calls, first)).await?;
+                let catalog = self.node.oracle.catalog_changed();
+                Ok(RangeResponse::Counted { first, catalog, values })
+            }
             // The only voter could not tell a restart from a failover, and would delay schema changes after each.
             RangeRequest::Lease { .. } if !has_other_voters(&**group) => Ok(RangeResponse::Done),
             RangeRequest::Lease { count } => {

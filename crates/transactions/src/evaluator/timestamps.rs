@@ -6,6 +6,7 @@ use crate::context::RangeContext;
 use crate::group::Group;
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use cluster::{Peer, Transport};
+use core_domain::kv::Counter;
 use core_domain::{Timeline, Timestamp};
 use replication::{SYSTEM_RANGE, Store};
 use std::sync::Arc;
@@ -46,6 +47,11 @@ impl Evaluator {
             (RangeRequest::Draw { count: 1, changes: false }, drawn)
         });
         Some(first)
+    }
+
+    /// The next value of `counter` without waiting, if this node serves the oracle.
+    pub fn try_take(&self, system: &dyn Group, counter: &Counter) -> Option<i64> {
+        self.node.oracle.try_take(system, counter)
     }
 
     /// Gives back the unused part of the oracle's window if `group` is the system range.

@@ -148,6 +148,7 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "oracle",
             "clock",
             "oracle_record",
+            "counters",
             "disk_space",
             "hints",
             "group",
