@@ -28,6 +28,7 @@ use crate::descriptor::table::{self, ROWS_INDEX};
 use crate::{Catalog, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor};
 use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::kv::Run;
 use core_domain::{Key, Span, Value};
 use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, memcmp};
 use sql_error::SqlError;
@@ -501,6 +502,19 @@ impl SequenceState {
             },
         };
         Ok((value, SequenceState { last_value: value, is_called: true }))
+    }
+
+    /// The next `count` values, or as many as come before the sequence ends or cycles, and the state after them.
+    ///
+    /// # Errors
+    /// As [`next`](Self::next).
+    pub fn next_run(self, sequence: &SequenceDescriptor, count: u64) -> Result<(Run, Self)> {
+        let (first, state) = self.next(sequence)?;
+        let limit = if sequence.increment > 0 { sequence.max } else { sequence.min };
+        let steps = (i128::from(limit) - i128::from(first)) / i128::from(sequence.increment);
+        let count = u64::try_from(steps.max(0) + 1).map_or(count, |left| left.min(count));
+        let run = Run { first, step: sequence.increment, count };
+        Ok((run, Self { last_value: run.last().unwrap_or(first), ..state }))
     }
 }
 

@@ -7,11 +7,15 @@
 //!
 //! A block is good up to a schema epoch. A restart or `setval` advances the epoch, so a node that knows of a later one checks
 //! the sequence's [`resets`] before it goes on with the block.
+//!
+//! Values that must be in order across nodes come from the timestamp oracle, to which [`ordered`] hands the blocks.
 
+pub mod ordered;
 pub mod resets;
 
 use catalog::keys::SequenceState;
 use catalog::{Catalog, SequenceDescriptor};
+use core_domain::kv::Run;
 use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
@@ -21,7 +25,7 @@ use core_domain::{
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
 use sql_error::{SqlError, SqlResult};
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -41,18 +45,35 @@ pub struct Sequences {
     kv: Arc<dyn KvStore>,
     blocks: Mutex<HashMap<u32, Block>>,
     blocks_fetched: AtomicU64,
+    counters: Mutex<HashMap<u32, ordered::CounterState>>,
     /// Held while a block is fetched.
     filling: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<()>>>>,
     /// When a provisional write last failed to check a block.
     cut_off_at: Mutex<Option<Instant>>,
 }
 
-/// A value from memory, and the number of its block.
+/// Where a session gets the values of a sequence.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// This node's block.
+    Node,
+    /// `by_quorum`: a majority confirms each answer.
+    Oracle { by_quorum: bool },
+}
+
+/// A value from memory.
 #[derive(Clone, Copy)]
 pub struct Taken {
     pub value: i64,
     pub origin: Origin,
-    block: u64,
+    /// The number of its block. `None` if it is from the oracle.
+    block: Option<u64>,
+}
+
+impl Taken {
+    pub fn is_ordered(&self) -> bool {
+        self.block.is_none()
+    }
 }
 
 /// The sequence's resets when a block was fetched, which were still the same in `epoch`.
@@ -67,7 +88,7 @@ struct Block {
     origin: Origin,
     /// A changed definition makes the block void.
     descriptor: Arc<SequenceDescriptor>,
-    values: VecDeque<i64>,
+    values: Run,
     /// The last one that was taken.
     given: i64,
     size_next: usize,
@@ -90,6 +111,7 @@ impl Sequences {
             kv,
             blocks: Mutex::default(),
             blocks_fetched: AtomicU64::new(0),
+            counters: Mutex::default(),
             filling: Mutex::default(),
             cut_off_at: Mutex::default(),
         }
@@ -121,14 +143,17 @@ impl Sequences {
             return None;
         }
         block.given = block.values.pop_front()?;
-        Some(Taken { value: block.given, origin: block.origin, block: block.number })
+        Some(Taken { value: block.given, origin: block.origin, block: Some(block.number) })
     }
 
     /// Whether the block of `taken` is still in use, so that the sequence has not been restarted or altered since.
     pub fn is_current(&self, sequence: &Arc<SequenceDescriptor>, taken: Taken) -> bool {
+        let Some(number) = taken.block else {
+            return taken.origin.epoch >= self.kv.catalog_changed();
+        };
         let blocks = self.blocks.lock();
         blocks.get(&sequence.oid).is_some_and(|block| {
-            block.number == taken.block
+            block.number == number
                 && block.descriptor == *sequence
                 && block.origin.epoch >= self.kv.catalog_changed()
         })
@@ -189,7 +214,7 @@ impl Sequences {
         };
         let (began, trips) = (Instant::now(), RoundTrips::current());
         let (mut values, origin) = loop {
-            let fetched = self.fetch(sequence, count).await;
+            let fetched = self.fetch(sequence, count as u64).await;
             let fetched = fetched.map_err(|error| match &*error.sqlstate {
                 "58030" => {
                     let name = &sequence.name;
@@ -198,7 +223,7 @@ impl Sequences {
                 _ => error,
             });
             match fetched? {
-                Fetched::Values(values, origin) => break (values, origin),
+                Fetched::Values { values, origin, .. } => break (values, origin),
                 Fetched::Raced => continue,
                 Fetched::Absent => return Ok(None),
             }
@@ -212,7 +237,7 @@ impl Sequences {
         let descriptor = sequence.clone();
         let block = Block { number, origin, descriptor, values, given: first, size_next };
         self.blocks.lock().insert(sequence.oid, block);
-        Ok(Some(Taken { value: first, origin, block: number }))
+        Ok(Some(Taken { value: first, origin, block: Some(number) }))
     }
 
     /// The next value of a sequence that `txn` has created or changed.
@@ -228,7 +253,7 @@ impl Sequences {
         Ok(value)
     }
 
-    async fn fetch(&self, sequence: &SequenceDescriptor, count: usize) -> SqlResult<Fetched> {
+    async fn fetch(&self, sequence: &SequenceDescriptor, count: u64) -> SqlResult<Fetched> {
         let own = self.kv.begin(TxnOptions::default()).await?;
         own.begin_statement(StatementMode::Write).await?;
         // Not there outside the caller's transaction: it has just been created inside it.
@@ -237,27 +262,18 @@ impl Sequences {
             return Ok(Fetched::Absent);
         }
         let locked = lock(&*own, sequence).await?;
-        let Some(mut state) = locked.state else {
+        let Some(state) = locked.state else {
             own.rollback().await;
             return Ok(Fetched::Absent);
         };
         // No reset commits while the lock is held. A temporary sequence is reset only by this node.
         let epoch = sequence.storage.map_or_else(|| self.kv.catalog_changed(), |_| Timestamp::MAX);
         let origin = Origin { resets: locked.resets, epoch };
-        let mut values = VecDeque::with_capacity(count);
-        while values.len() < count.max(sequence.cache.max(1) as usize) {
-            match state.next(sequence) {
-                Ok((value, next)) => {
-                    values.push_back(value);
-                    state = next;
-                }
-                Err(error) if values.is_empty() => return Err(error),
-                Err(_) => break,
-            }
-        }
+        let count = count.max(sequence.cache.max(1).cast_unsigned());
+        let (values, state) = state.next_run(sequence, count)?;
         locked.advance(state)?;
         match own.commit().await {
-            Ok(_) => Ok(Fetched::Values(values, origin)),
+            Ok(receipt) => Ok(Fetched::Values { values, origin, committed: receipt.timestamp }),
             Err(error) if error.is_retryable() => Ok(Fetched::Raced),
             Err(error) => Err(error.into()),
         }
@@ -306,17 +322,19 @@ impl Sequences {
         txn: &dyn KvTransaction,
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
+        source: Source,
     ) -> SqlResult<Option<i64>> {
-        let state = self.state(txn, sequence, is_own).await?;
+        let state = self.state(txn, sequence, is_own, source).await?;
         Ok(state.is_called.then_some(state.last_value))
     }
 
-    /// With the value given out last if this node has the newest block, else with the end of that block.
+    /// With the value given out last if this node or the oracle has the newest block, else with the end of that block.
     pub async fn state(
         &self,
         txn: &dyn KvReads,
         sequence: &Arc<SequenceDescriptor>,
         is_own: bool,
+        source: Source,
     ) -> SqlResult<SequenceState> {
         // Optimistic locking would read a temporary sequence at its snapshot, and have the commit validate that.
         let is_apart = !is_own && !sequence.key().is_system();
@@ -324,25 +342,35 @@ impl Sequences {
         let state = txn.get(&sequence.key(), at).await?;
         let state = state.map(|value| SequenceState::decode(&value)).transpose()?;
         let stored = state.unwrap_or_else(|| SequenceState::initial(sequence));
-        let blocks = self.blocks.lock();
-        let newest = blocks.get(&sequence.oid).filter(|block| {
-            !is_own && stored.is_called && block.values.back() == Some(&stored.last_value)
-        });
-        Ok(SequenceState {
-            last_value: newest.map_or(stored.last_value, |block| block.given),
-            ..stored
-        })
+        if is_own || !stored.is_called {
+            return Ok(stored);
+        }
+        let given = {
+            let blocks = self.blocks.lock();
+            let block = blocks.get(&sequence.oid);
+            block.filter(|own| own.values.last() == Some(stored.last_value)).map(|own| own.given)
+        };
+        match (given, source) {
+            (Some(last_value), _) => Ok(SequenceState { last_value, ..stored }),
+            (None, Source::Oracle { by_quorum }) => self.peek(sequence, stored, by_quorum).await,
+            (None, Source::Node) => Ok(stored),
+        }
     }
 
     /// Forgets the block: the sequence was altered, restarted or dropped.
     pub fn forget(&self, sequence: u32) {
         self.blocks.lock().remove(&sequence);
+        self.counters.lock().remove(&sequence);
         self.filling.lock().remove(&sequence);
     }
 }
 
 enum Fetched {
-    Values(VecDeque<i64>, Origin),
+    Values {
+        values: Run,
+        origin: Origin,
+        committed: Timestamp,
+    },
     Absent,
     /// Another transaction was faster: again.
     Raced,

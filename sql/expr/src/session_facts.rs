@@ -78,6 +78,8 @@ pub trait SessionFacts: Send + Sync {
     fn nextval(&self, _sequence: u32) -> Result<i64> {
         Err(SqlError::not_supported("nextval()"))
     }
+    /// The statement is about to compute `count` new rows, each of which may call `nextval`.
+    fn expect_rows(&self, _count: usize) {}
 
     fn sleep(&self, duration: std::time::Duration) -> Result<()> {
         std::thread::sleep(duration);

@@ -1,13 +1,13 @@
-//! No value of a sequence is given twice, and after TRUNCATE ... RESTART IDENTITY none from before is stored.
+//! No value of a sequence is given twice, strong sessions get ascending ones, and after TRUNCATE ... RESTART IDENTITY none from before is stored.
 
 use super::table::{Layout, Table};
 use super::{CONSISTENCY_LEVELS, Holds, ISOLATION_LEVELS, Workload};
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
-use core_domain::{ConsistencyLevel, IsolationLevel};
+use core_domain::{ConsistencyLevel, Feature, IsolationLevel};
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 const ID_BOUND: i64 = 1 << 40;
@@ -19,12 +19,17 @@ pub struct Sequences {
     holds: Holds,
     #[serde(skip)]
     given: RefCell<BTreeSet<i64>>,
+    /// The highest value that a strong session has got in a cluster whose version orders them.
+    #[serde(skip)]
+    highest: Cell<i64>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub enum Operation {
     /// From a sequence that never restarts.
     Next(ConsistencyLevel),
+    /// So many values of the same sequence, in one strong statement.
+    Several(i64),
     Insert {
         id: i64,
         isolation: IsolationLevel,
@@ -33,6 +38,26 @@ pub enum Operation {
         is_late: bool,
     },
     Restart,
+}
+
+impl Sequences {
+    async fn take(&self, session: &mut Session, level: ConsistencyLevel, count: i64) -> Result<()> {
+        session.set_consistency(level).await?;
+        let machines = session.world.machines();
+        let is_ordered = level == ConsistencyLevel::Strong
+            && machines.iter().all(|own| own.disk().0.lock().format >= Feature::Counters.since());
+        let mut before = self.highest.get();
+        let sql = "SELECT nextval('endless') FROM generate_series(1, $1::bigint)";
+        for [value] in session.query(sql, &[count]).await?.numbers::<1>() {
+            require!(self.given.borrow_mut().insert(value), "{value} was given twice");
+            if is_ordered {
+                require!(value > before, "{value} was given after {before}");
+                before = value;
+                self.highest.set(self.highest.get().max(value));
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Workload for Sequences {
@@ -44,7 +69,13 @@ impl Workload for Sequences {
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
         let restart_percent = dice.pick(&[2, 6]);
         let (layout, holds) = (Layout::choose(dice).unreferenced(), Holds::choose(dice));
-        Some(Self { restart_percent, layout, holds, given: RefCell::default() })
+        Some(Self {
+            restart_percent,
+            layout,
+            holds,
+            given: RefCell::default(),
+            highest: Cell::new(0),
+        })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
@@ -52,6 +83,8 @@ impl Workload for Sequences {
             Operation::Restart
         } else if dice.chance(25) {
             Operation::Next(dice.pick(&CONSISTENCY_LEVELS))
+        } else if dice.chance(30) {
+            Operation::Several(dice.pick(&[1, 2, 3, 7, 40]))
         } else {
             Operation::Insert {
                 id: dice.key(ID_BOUND),
@@ -72,12 +105,8 @@ impl Workload for Sequences {
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
         match operation {
-            Operation::Next(consistency) => {
-                session.set_consistency(consistency).await?;
-                let value = session.query("SELECT nextval('endless')", &[]).await?.number()?;
-                require!(self.given.borrow_mut().insert(value), "{value} was given twice");
-                Ok(())
-            }
+            Operation::Next(consistency) => self.take(session, consistency, 1).await,
+            Operation::Several(count) => self.take(session, ConsistencyLevel::Strong, count).await,
             Operation::Insert { id, isolation, hold_ms, is_late } => {
                 let body = async |session: &mut Session| {
                     if is_late {

@@ -38,6 +38,7 @@ pub use locks::{sources_of, tables_of, tables_reached};
 
 use crate::dispatch::{Produced, run_rows};
 use crate::execution::ExecContext;
+use crate::sequence::ordered;
 use crate::sequence::resets::{LockedSequence, Reset};
 use crate::stream::RowStream;
 use crate::table_code::{IndexCode, TableCode};
@@ -328,6 +329,13 @@ async fn carry_out(
         }
     }
     let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
+    let kv = &*ctx.host.shared().kv;
+    for sequence in more.altered_sequences.iter().filter_map(|oid| old.sequence(*oid)) {
+        if ordered::can_order(kv, sequence) {
+            let locked = LockedSequence::lock(&*ctx.txn, sequence.oid, sequence.key(), ctx.wait());
+            ordered::close(kv, sequence, locked.await?).await?;
+        }
+    }
     for oid in &update.restarted_sequences {
         let Some(sequence) = new.sequence(*oid) else { continue };
         write_sequence(&ctx, *oid, Some(SequenceState::initial(sequence))).await?;

@@ -99,6 +99,7 @@ impl Query<'_> {
                     break;
                 }
             }
+            self.context.exec.host.expect_rows(rows.len());
             self.ready = rows.into_iter();
         }
         Ok(self.ready.next())

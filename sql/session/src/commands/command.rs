@@ -321,6 +321,8 @@ async fn argument_facts(session: &mut Session, plan: &VersionedPlan) -> SqlResul
         seen: Arc::default(),
         in_block,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
+        sequence_order: session.sequence_order(),
+        runs_at_once: false,
     })
 }
 

@@ -22,7 +22,7 @@ impl AdvisoryLocking for Facts {
             false => WaitPolicy::Wait(self.limits.lock),
         };
         let (advisory, kv) = (&self.core.advisory, &*self.server.kv);
-
+        self.core.end_reservations();
         block_on_call(async {
             let result = tokio::select! {
                 biased;

@@ -21,6 +21,7 @@ use crate::server::Server;
 use crate::server::lock_view::LocksSeen;
 use crate::session_core::SessionCore;
 use crate::session_core::limits::{cancelled, timed_out, transaction_timed_out};
+use crate::session_core::sequences::{Reserving, SequenceOrder};
 use core_domain::KvTransaction;
 use core_domain::time::cluster_micros;
 use datum::Datum;
@@ -33,7 +34,7 @@ use expr::session_facts::{
 use settings::registry::{at, position};
 use sql_base::limits::{Deadline, Limits};
 use sql_error::{Severity, SqlError, SqlResult, sqlstate};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -53,6 +54,9 @@ pub(crate) struct Facts {
     pub in_block: bool,
     /// Sequences that this transaction has restarted or altered.
     pub changed_sequences: Vec<u32>,
+    pub sequence_order: SequenceOrder,
+    /// It is one statement, and no portal that the client fetches in parts.
+    pub runs_at_once: bool,
 }
 
 /// What a statement has asked the other nodes, so that it asks only once.
@@ -60,6 +64,7 @@ pub(crate) struct Facts {
 pub(crate) struct Seen {
     pub locks: LocksSeen,
     counters: counters::CountersSeen,
+    reserving: OnceLock<Reserving>,
 }
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
@@ -101,6 +106,12 @@ impl Facts {
 
     /// Waits as long as the statement may.
     pub(crate) fn wait_for<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+        self.core.end_reservations();
+        self.wait_for_values(work)
+    }
+
+    /// The same for the values of a sequence, from which the statement learns nothing about other sequences.
+    fn wait_for_values<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
         block_on_call(async {
             tokio::select! {
                 biased;
@@ -167,7 +178,12 @@ impl SessionFacts for Facts {
         self.next_value(descriptor)
     }
 
+    fn expect_rows(&self, count: usize) {
+        self.core.sequences.lock().rows_expected = count as u64;
+    }
+
     fn sleep(&self, duration: Duration) -> expr::Result<()> {
+        self.core.end_reservations();
         block_on(async {
             tokio::select! {
                 () = tokio::time::sleep(duration) => Ok(()),

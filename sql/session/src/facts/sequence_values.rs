@@ -1,5 +1,7 @@
 //! `nextval` and `setval` in a session. `transaction/sequence_checks.rs` proves at commit that no sequence has restarted.
 //!
+//! A strong session takes the values of a CACHE 1 sequence from the oracle, and others from their node's block.
+//!
 //! A block of values is good up to a schema epoch (`sql/executor/src/sequence.rs`). Most statements learn the current epoch with their
 //! snapshot. A query that keeps an earlier snapshot, or reads at a replica, allocates a timestamp before its first value.
 //! A write under a kept snapshot leaves that to its commit, which then fails after another session's `setval` too.
@@ -8,11 +10,12 @@
 //! A prepared transaction can no longer fail, so the restart does.
 
 use super::Facts;
+use crate::session_core::sequences::Reserving;
 use catalog::keys::SequenceState;
 use catalog::{Privileges, Securable, SequenceDescriptor};
 use core_domain::ConsistencyLevel;
 use executor::sequence::resets::Reset;
-use executor::sequence::{self, Taken};
+use executor::sequence::{self, Source, Taken};
 use expr::session_facts::SequenceAccess;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
@@ -22,18 +25,50 @@ impl Facts {
     pub(crate) fn next_value(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<i64> {
         let sequences = &self.server.sequences;
         let value = if self.changed_sequences.contains(&sequence.oid) {
-            self.wait_for(sequences.next_within(&*self.txn, sequence))?
-        } else if let Some(taken) = self.take_from_block(sequence)? {
+            self.wait_for_values(sequences.next_within(&*self.txn, sequence))?
+        } else if let Some(taken) = self.take_committed(sequence)? {
             self.core.note_origin(sequence.oid, taken);
             taken.value
         } else {
-            self.wait_for(sequences.next_within(&*self.txn, sequence))?
+            self.wait_for_values(sequences.next_within(&*self.txn, sequence))?
         };
         self.core.note_nextval(sequence.oid, value);
         Ok(value)
     }
 
+    pub(super) fn source_of(&self, sequence: &SequenceDescriptor) -> Source {
+        self.core.source_of(sequence, self.sequence_order, &*self.server.kv, &*self.txn)
+    }
+
     /// `None` if the sequence exists only in this transaction.
+    fn take_committed(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
+        match self.source_of(sequence) {
+            Source::Node => self.take_from_block(sequence),
+            Source::Oracle { by_quorum } => self.take_from_oracle(sequence, by_quorum),
+        }
+    }
+
+    fn take_from_oracle(
+        &self,
+        sequence: &Arc<SequenceDescriptor>,
+        by_quorum: bool,
+    ) -> SqlResult<Option<Taken>> {
+        let (sequences, source) = (&self.server.sequences, Source::Oracle { by_quorum });
+        if let Some(taken) = self.core.take_value(sequences, sequence, source, &*self.txn) {
+            return Ok(Some(taken));
+        }
+        let reserves = self.runs_at_once && (by_quorum || self.server.kv.are_counters_remote());
+        let size = if reserves { self.core.reservation_size(sequence.oid) } else { 1 };
+        let reserved = self.wait_for_values(sequences.reserve(sequence, size, by_quorum))?;
+        let Some(mut reservation) = reserved else { return Ok(None) };
+        let taken = reservation.take();
+        if reserves {
+            let reserving = self.seen.reserving.get_or_init(|| Reserving(self.core.clone()));
+            self.core.keep_reservation(reservation, reserving);
+        }
+        Ok(taken)
+    }
+
     fn take_from_block(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
         let is_provisional = self.core.sequence_use.lock().is_provisional;
         let is_proved_at_commit = self.core.statement_writes.load(Ordering::Acquire)
@@ -42,9 +77,9 @@ impl Facts {
             self.learn_epoch()?;
         }
         let sequences = &self.server.sequences;
-        match self.core.take_value(sequences, sequence) {
+        match self.core.take_value(sequences, sequence, Source::Node, &*self.txn) {
             Some(taken) => Ok(Some(taken)),
-            None => self.wait_for(sequences.next(sequence, is_provisional)),
+            None => self.wait_for_values(sequences.next(sequence, is_provisional)),
         }
     }
 
@@ -57,7 +92,7 @@ impl Facts {
             && !(self.in_block && self.txn.options().isolation.keeps_snapshot())
             && self.txn.statement().guarantee.served == ConsistencyLevel::Strong;
         if !has_new_snapshot {
-            self.wait_for(async { Ok(self.server.kv.now().await?) })?;
+            self.wait_for_values(async { Ok(self.server.kv.now().await?) })?;
         }
         self.core.knows_epoch.store(true, Ordering::Release);
         Ok(())
@@ -126,7 +161,8 @@ impl SequenceAccess for Facts {
         let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
         self.scope.require(Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
-        let state = self.wait_for(self.server.sequences.state(&*self.txn, descriptor, is_own))?;
+        let (sequences, source) = (&self.server.sequences, self.source_of(descriptor));
+        let state = self.wait_for(sequences.state(&*self.txn, descriptor, is_own, source))?;
         Ok((state.last_value, state.is_called))
     }
 
@@ -135,6 +171,7 @@ impl SequenceAccess for Facts {
         self.scope
             .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(sequence))?;
         let is_own = self.changed_sequences.contains(&sequence);
-        self.wait_for(self.server.sequences.last_value(&*self.txn, descriptor, is_own))
+        let (sequences, source) = (&self.server.sequences, self.source_of(descriptor));
+        self.wait_for(sequences.last_value(&*self.txn, descriptor, is_own, source))
     }
 }

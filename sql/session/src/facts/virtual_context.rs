@@ -230,7 +230,8 @@ impl Facts {
         let mut states = HashMap::new();
         for sequence in self.scope.catalog.sequences_of(self.scope.database) {
             let is_own = self.changed_sequences.contains(&sequence.oid);
-            let value = self.server.sequences.last_value(&*ctx.txn, sequence, is_own).await?;
+            let (sequences, source) = (&self.server.sequences, self.source_of(sequence));
+            let value = sequences.last_value(&*ctx.txn, sequence, is_own, source).await?;
             if let Some(last_value) = value {
                 states.insert(sequence.oid, SequenceState { last_value, is_called: true });
             }

@@ -12,7 +12,7 @@ pub(crate) mod lending;
 mod literals;
 mod templates;
 
-use crate::prepared::short_paths::{PointPlan, PointWrite, RecentPlan};
+use crate::prepared::short_paths::{self, PointPlan, PointWrite, RecentPlan};
 use crate::prepared::tables::{self, read_tables, written_tables};
 use crate::prepared::{PlanKey, Prepared, Statement, VersionedPlan};
 use crate::reg_names::reg_name_in;
@@ -402,6 +402,7 @@ pub(crate) fn versioned(
         exclusive_tables,
         point: PointPlan::of(&planned).filter(|_| !calls_routines),
         point_write: PointWrite::of(&planned, catalog).filter(|_| is_plain),
+        sequence_calls: short_paths::sequence_calls(&planned.plan),
         recent: RecentPlan::of(&planned, catalog).filter(|_| is_plain),
         since: OnceLock::new(),
         planned,

@@ -69,6 +69,8 @@ pub struct VersionedPlan {
     pub(crate) point: Option<PointPlan>,
     /// If it locks or writes one row and nothing else.
     pub(crate) point_write: Option<PointWrite>,
+    /// The sequences that it is sure to call `nextval` on, and how often.
+    pub(crate) sequence_calls: Box<[(u32, u64)]>,
     /// If it can run at a recent snapshot.
     pub(crate) recent: Option<RecentPlan>,
     /// `Session::schema_since`.
@@ -188,6 +190,7 @@ impl Prepared {
             calls_routines: false,
             point: None,
             point_write: None,
+            sequence_calls: Box::default(),
             recent: None,
             since: OnceLock::new(),
         }));

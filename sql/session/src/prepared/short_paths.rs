@@ -1,14 +1,17 @@
 //! Which plans can take a path with fewer steps or round trips, and what they keep for it.
 
 use catalog::{Catalog, FIRST_NORMAL_OID, IndexKind};
+use datum::Datum;
 use executor::point::{PointKey, Source, is_self_contained, is_self_contained_or_generated};
 use executor::table_code::TableCode;
 use executor::write::single_row::SingleRow;
+use expr::Expr;
 use plan::{
     Access, DeleteOp, InsertOp, InsertSource, OltpPlan, Plan, Planned, TargetSource, UpdateOp,
     WriteOp, WritePlan,
 };
 use sql_base::Row;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -69,6 +72,32 @@ impl PointWrite {
     /// A commit that rested on a guessed row has ended.
     pub(crate) fn note_guess(&self, was_wrong: bool) {
         if was_wrong { self.guesses.note_loss() } else { self.guesses.note_win() }
+    }
+}
+
+/// For an INSERT of VALUES: the sequences whose next values are whole columns of its rows, and how many each gives.
+pub(crate) fn sequence_calls(plan: &Plan) -> Box<[(u32, u64)]> {
+    let mut calls = BTreeMap::new();
+    if let Plan::Write(write) = plan
+        && let WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. }) = &write.op
+    {
+        for sequence in rows.iter().flatten().filter_map(called_sequence) {
+            *calls.entry(sequence).or_default() += 1;
+        }
+    }
+    calls.into_iter().collect()
+}
+
+fn called_sequence(value: &Expr) -> Option<u32> {
+    match value {
+        Expr::Cast { arg, .. } => called_sequence(arg),
+        Expr::Call { func, args, .. } if func.def.name == "nextval" => {
+            match args.first()?.as_const()? {
+                Datum::Oid(sequence) => Some(*sequence),
+                _ => None,
+            }
+        }
+        _ => None,
     }
 }
 

@@ -290,6 +290,7 @@ impl Session {
 
     /// Keeps the statement that is about to begin from changing what the calling statement reads.
     pub(super) fn suspend_caller(&mut self) {
+        self.core.end_reservations();
         let caller = self.routines.frames.iter_mut().rev().find_map(|frame| frame.caller.as_mut());
         if let (Some(CallingStatement { state: state @ None, .. }), Some(kv)) =
             (caller, &self.txn.kv)
@@ -322,6 +323,8 @@ fn body_facts(session: &Session) -> SqlResult<Facts> {
         seen: Arc::default(),
         in_block: true,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
+        sequence_order: session.sequence_order(),
+        runs_at_once: false,
     })
 }
 

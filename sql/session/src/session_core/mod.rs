@@ -3,7 +3,7 @@
 
 pub(crate) mod identity;
 pub(crate) mod limits;
-mod sequences;
+pub(crate) mod sequences;
 
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
@@ -15,13 +15,12 @@ use executor::deferred::Deferred;
 use executor::statistics::uncommitted::Uncommitted;
 use locks::advisory::Advisory;
 use parking_lot::Mutex;
-use sequences::SequenceUse;
+use sequences::{SequenceUse, SessionSequences};
 use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
 use sql_base::memory::Kept;
 use sql_error::{Notice, SqlError, SqlResult};
-use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -143,15 +142,6 @@ pub struct Activity {
     pub query_start: i64,
     pub transaction_start: i64,
     pub state_change: i64,
-}
-
-/// What `currval` and `lastval` remember.
-#[derive(Default)]
-pub(crate) struct SessionSequences {
-    pub current: HashMap<u32, i64>,
-    pub last: Option<u32>,
-    /// Values that a short path has taken before it gave up, in their order.
-    pub unused: Vec<(u32, executor::sequence::Taken)>,
 }
 
 impl SessionCore {

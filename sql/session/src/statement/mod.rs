@@ -42,6 +42,7 @@ use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
 use crate::session_core::Active;
 use crate::session_core::limits::timed_out;
+use crate::session_core::sequences::SequenceOrder;
 use crate::state::Session;
 use crate::state::meter::Receipt;
 use crate::state::open_stream::{SharedState, SharedStream};
@@ -131,6 +132,7 @@ impl Session {
         }
         self.refuse_if_failed(prepared)?;
         self.refuse_if_shut_down()?;
+        self.core.end_reservations();
         self.core.knows_epoch.store(false, std::sync::atomic::Ordering::Release);
         self.core.statement_writes.store(false, std::sync::atomic::Ordering::Release);
         if self.core.advisory.is_in_use() {
@@ -241,6 +243,11 @@ impl Session {
         let columns = match self.tells_columns && !Arc::ptr_eq(&plan, &prepared.plan()) {
             true => plan.planned.columns.as_deref().map(describe),
             false => prepared.columns.clone(),
+        };
+        let reserves = !plan.sequence_calls.is_empty() && self.server.kv.are_counters_remote();
+        let _reserving = match reserves {
+            true => Some(Box::pin(point_sequences::reserve_values(self, &plan, &ctx)).await?),
+            false => None,
         };
         let recent = ctx.is_recent.then(RoundTrips::current);
         let core = self.core.clone();
@@ -367,6 +374,13 @@ impl Session {
         Ok(outcome)
     }
 
+    pub(crate) fn sequence_order(&self) -> SequenceOrder {
+        SequenceOrder {
+            is_strong: self.effective.consistency == ConsistencyLevel::Strong,
+            by_quorum: self.effective.reads_by_quorum,
+        }
+    }
+
     /// If the session's block has failed outside of `execute`, as while rows were sent: what it holds is free.
     pub async fn free_what_failed(&mut self) {
         if self.txn.has_failed() {
@@ -420,6 +434,7 @@ async fn execute_noted(
     session.carry_out_setting_requests();
     let mut outcome = session.execute_prepared(prepared, params).await;
     session.carry_out_setting_requests();
+    session.core.drop_ordered_values();
     if let Err(error) = &mut outcome {
         Box::pin(lost_race::name_the_winner(&session.txn, &session.core, error, limits)).await;
         if !had_failed {

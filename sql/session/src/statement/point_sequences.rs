@@ -1,4 +1,4 @@
-//! `nextval` on the short path of a write.
+//! `nextval` on the short path of a write, and the values that an INSERT reserves before it runs.
 //!
 //! That path may give up after it has computed its row, and the statement then runs from the beginning. So it takes only
 //! values that are in memory, and leaves them to the session's next `nextval` unless the write succeeds. No other session
@@ -7,17 +7,54 @@
 use crate::planning::interrupt::ShortWorkOnly;
 use crate::prepared::VersionedPlan;
 use crate::session_core::SessionCore;
+use crate::session_core::sequences::{Reserving, SequenceOrder};
 use crate::state::Session;
 use catalog::Oid;
 use core_domain::time::cluster_micros;
-use executor::sequence::{self, Sequences, Taken};
+use core_domain::{KvStore, KvTransaction};
+use executor::execution::ExecContext;
+use executor::sequence::{self, Sequences, Source, Taken};
 use expr::SessionFacts;
+use futures::future::try_join_all;
 use parking_lot::Mutex;
-use sql_error::SqlError;
+use sql_error::{SqlError, SqlResult};
+
+/// Takes the ordered values that the rows of an INSERT need with one request, so that no thread blocks for them.
+pub(super) async fn reserve_values(
+    session: &mut Session,
+    plan: &VersionedPlan,
+    ctx: &ExecContext,
+) -> SqlResult<Reserving> {
+    let (core, server, order) = (&session.core, &session.server, session.sequence_order());
+    let changed = &session.txn.at_commit.changed_sequences;
+    let reserving = Reserving(core.clone());
+    let requests = plan.sequence_calls.iter().filter_map(|(oid, calls)| {
+        let sequence = plan.catalog.sequence(*oid).filter(|_| !changed.contains(oid))?;
+        plan.authority.authorize_nextval(*oid, &plan.catalog).ok()?;
+        match core.source_of(sequence, order, &*server.kv, &*ctx.txn) {
+            Source::Oracle { by_quorum } => {
+                Some(server.sequences.reserve(sequence, *calls, by_quorum))
+            }
+            Source::Node => None,
+        }
+    });
+    let reservations = tokio::select! {
+        biased;
+        reservations = try_join_all(requests) => reservations?,
+        error = core.limit_reached(ctx.limits) => return Err(error),
+    };
+    for reservation in reservations.into_iter().flatten() {
+        core.keep_reservation(reservation, &reserving);
+    }
+    Ok(reserving)
+}
 
 pub(crate) struct TentativeValues<'a> {
     core: &'a SessionCore,
     pub sequences: &'a Sequences,
+    kv: &'a dyn KvStore,
+    txn: &'a dyn KvTransaction,
+    order: SequenceOrder,
     plan: &'a VersionedPlan,
     /// The sequences that the transaction has restarted or altered. Their values in memory are not for it.
     changed: &'a [Oid],
@@ -26,10 +63,13 @@ pub(crate) struct TentativeValues<'a> {
 }
 
 impl<'a> TentativeValues<'a> {
-    pub fn new(session: &'a Session, plan: &'a VersionedPlan) -> Self {
+    pub fn new(session: &'a Session, plan: &'a VersionedPlan, txn: &'a dyn KvTransaction) -> Self {
         Self {
             core: &session.core,
             sequences: &session.server.sequences,
+            kv: &*session.server.kv,
+            txn,
+            order: session.sequence_order(),
             plan,
             changed: &session.txn.at_commit.changed_sequences,
             work: ShortWorkOnly::default(),
@@ -74,7 +114,8 @@ impl SessionFacts for TentativeValues<'_> {
         let taken = if self.changed.contains(&sequence) {
             None
         } else {
-            self.core.take_value(self.sequences, descriptor)
+            let source = self.core.source_of(descriptor, self.order, self.kv, self.txn);
+            self.core.take_value(self.sequences, descriptor, source, self.txn)
         };
         let taken =
             taken.ok_or_else(|| SqlError::internal("no value of the sequence is in memory"))?;

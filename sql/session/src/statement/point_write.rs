@@ -58,6 +58,8 @@ impl Session {
             return None;
         }
         self.last_actor = self.effective.identity.actor;
+        // An open cursor may have some.
+        self.core.end_reservations();
         let done = write_row(self, plan, write, params);
         if done.is_none() && is_first {
             // The block's first statement may be executed again with its whole transaction.
@@ -205,7 +207,7 @@ fn run_single_row(
         }
     };
     let types = session.transaction_types();
-    let facts = TentativeValues::new(session, plan);
+    let facts = TentativeValues::new(session, plan, kv);
     let eval = EvalContext::new(&types, &facts).with_params(params);
     let row = write.statement.run(&Execution {
         txn: kv,

@@ -436,6 +436,8 @@ fn exec_context(
         seen: Arc::default(),
         in_block: session.txn.block != Block::None,
         changed_sequences: session.txn.at_commit.changed_sequences.clone(),
+        sequence_order: session.sequence_order(),
+        runs_at_once: session.first_part.is_none(),
     };
     Ok(Arc::new(ExecContext {
         host: Arc::new(facts),

@@ -49,6 +49,8 @@ pub(super) fn stand_in(
         seen: Arc::default(),
         in_block: false,
         changed_sequences: Vec::new(),
+        sequence_order: Default::default(),
+        runs_at_once: false,
     };
     let context = ExecContext {
         unordered_scans: 0.into(),

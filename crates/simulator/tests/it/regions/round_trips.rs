@@ -7,6 +7,7 @@ use simulator::simulated_cluster;
 const SHOP: &str = "CREATE TABLE users (id int PRIMARY KEY, email text UNIQUE, visits int);
     CREATE TABLE orders (id serial PRIMARY KEY, number int UNIQUE, user_id int REFERENCES users);
     CREATE INDEX ON orders (user_id);
+    ALTER SEQUENCE orders_id_seq CACHE 100;
     INSERT INTO users SELECT g, 'u' || g, 0 FROM generate_series(1, 2000) g;
     INSERT INTO orders (number, user_id) SELECT -g, g FROM generate_series(1, 2000) g";
 
@@ -55,6 +56,20 @@ fn statements_wait_for_no_more_round_trips_than_the_manual_says(site: Site) {
     assert_round_trips(optimistic, &BLOCK, [7, 1]);
     let plan = apart.rows(&format!("EXPLAIN ANALYZE {}", JOIN.replace("$n", "7"))).join("\n");
     assert!(plan.contains("oracle_trips=1") && !plan.contains("round_trips=0"), "{plan}");
+}
+
+#[apply(simulated_cluster!)]
+fn ordered_values_cost_an_insert_one_round_trip(site: Site) {
+    let regions = Regions::start(site, "CREATE TABLE t (a serial, b serial, n int)");
+    regions.lead_tables(A);
+    let (home, remote) = (&mut regions.session(A), &mut regions.session(C));
+    let (one, three) = ("INSERT INTO t (n) VALUES ($n)", "INSERT INTO t (n) VALUES (1), (2), ($n)");
+    assert_round_trips(home, &[one], [1, 0]);
+    assert_round_trips(remote, &["INSERT INTO t VALUES (0, 0, $n)"], [2, 0]);
+    assert_round_trips(remote, &[one], [3, 1]);
+    assert_round_trips(remote, &[three], [3, 1]);
+    remote.run("SET consistency = causal");
+    assert_round_trips(remote, &[one], [2, 0]);
 }
 
 #[apply(simulated_cluster!)]
