@@ -23,6 +23,7 @@ import overload
 import postgresql
 import scale_out
 import schema
+import sequences
 import shop
 import size
 import sysbench
@@ -107,6 +108,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "feeds": feeds.run,
     "vectors": on_new_servers(WORKLOADS["vectors"]),
     "expiry": expiry.run,
+    "sequences": sequences.run,
     "encryption": encryption.run,
 }
 ALL = STANDARD | ONLY_IF_NAMED
