@@ -61,6 +61,8 @@ struct KeyColumn {
 pub struct RowKeys {
     /// No columns: a hidden row id.
     keys: IndexKeys,
+    /// The same with that id as its column.
+    row_ids: Option<IndexKeys>,
 }
 
 /// An entry of a secondary index.
@@ -85,7 +87,26 @@ impl RowKeys {
                 nulls_not_distinct: false,
             },
         };
-        Self { keys }
+        let row_id = || KeyColumn {
+            ordinal: table.columns.len(),
+            ty: ColumnType::plain(SqlType::Int8),
+            descending: false,
+            nulls_first: false,
+            collator: None,
+        };
+        let row_ids = || IndexKeys { columns: vec![row_id()], ..keys.clone() };
+        Self { row_ids: keys.columns.is_empty().then(row_ids), keys }
+    }
+
+    /// For ranges of the rows' own index, in which a hidden row id counts as a column.
+    pub fn range_keys(&self) -> &IndexKeys {
+        self.row_ids.as_ref().unwrap_or(&self.keys)
+    }
+
+    /// The hidden row id in a row's `key`, if the table has one.
+    pub fn row_id(&self, key: &Key) -> Option<i64> {
+        let ty = &self.row_ids.as_ref()?.columns[0].ty;
+        memcmp::decode(ty, false, false, &mut Self::suffix(key)).ok()?.as_i64()
     }
 
     /// Whether rows need a fresh hidden id: `hidden` instead of `of_row`.

@@ -5,6 +5,7 @@
 //! other text forms go through one reused scratch string, binary forms are datum's.
 
 use crate::outgoing::{MESSAGE_BYTES_MAX, Outgoing};
+use datum::tid;
 use datum::{ColumnType, Datum, SqlType, TypeContext};
 use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
@@ -138,7 +139,8 @@ impl Outgoing {
         self.u32(0);
         let mark = self.bytes.len();
         if binary {
-            datum::binary::encode(value, ty, &mut self.bytes);
+            let short = tid::short::with_handles(value, ty, session.type_context().tids.as_deref());
+            datum::binary::encode(short.as_ref().unwrap_or(value), ty, &mut self.bytes);
         } else {
             self.text_value(value, ty, session)?;
         }
@@ -218,8 +220,9 @@ pub fn parameters(
             None => Datum::Null,
             Some(bytes) if bind.parameter_formats.is_binary(index) => {
                 let bytes = encoding.decode_binary(ty, bytes)?;
-                datum::binary::decode(&ColumnType::new(ty.clone(), -1), &bytes)
-                    .map_err(|error| incorrect_binary(error, index))?
+                let value = datum::binary::decode(&ColumnType::new(ty.clone(), -1), &bytes)
+                    .map_err(|error| incorrect_binary(error, index))?;
+                tid::short::with_rows(value, ty, context.tids.as_deref())
             }
             Some(bytes) => {
                 let bytes = encoding.decode(bytes)?;

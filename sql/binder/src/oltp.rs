@@ -189,6 +189,12 @@ fn table_plan(
     if columns.iter().chain(&tested).any(|column| *column >= width) {
         return None;
     }
+    // Only the optimizer finds a row by its `ctid`.
+    if table.has_xmin()
+        && parts.filter.is_some_and(|own| own.any(&mut |e| *e.sql_type() == datum::SqlType::Tid))
+    {
+        return None;
+    }
     let conjuncts = parts.filter.cloned().map(Expr::into_conjuncts).unwrap_or_default();
     let choice = access_without_statistics(table, conjuncts, &order, context);
     let is_sorted = choice.sorted == order.len();

@@ -11,6 +11,9 @@ use expr::Expr;
 use plan::{AggregateCall, ApplyKind, Collation, Field, Rel, RowSource, SetCall, WindowCall};
 use std::collections::HashMap;
 use std::sync::Arc;
+
+/// What FOR UPDATE calls `old` and `new` of RETURNING.
+pub(crate) const ROW_VERSION: &str = "a version of a row";
 use syntax::ast::{Ident, Pos, WindowSpec};
 
 #[derive(Clone, Debug, Default)]

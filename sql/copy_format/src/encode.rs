@@ -119,7 +119,9 @@ impl Encoder {
             }
             let at = out.len();
             out.extend_from_slice(&[0; 4]);
-            datum::binary::encode(value, &ty.ty, out);
+            let short =
+                datum::tid::short::with_handles(value, &ty.ty, self.context.tids.as_deref());
+            datum::binary::encode(short.as_ref().unwrap_or(value), &ty.ty, out);
             self.convert(out, at + 4, Some(&ty.ty))?;
             let length = (out.len() - at - 4) as i32;
             out[at..at + 4].copy_from_slice(&length.to_be_bytes());

@@ -70,6 +70,9 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         }
         Datum::Ltree(v) => out.extend([1].into_iter().chain(v.bytes())),
         Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) => out.extend_from_slice(v.as_bytes()),
+        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => {
+            out.extend_from_slice(&crate::tid::short::exported(v, None))
+        }
         Datum::Bytea(v) => out.extend_from_slice(v),
         Datum::Date(v) => {
             let wire = if *v == i32::MAX || *v == i32::MIN { *v } else { *v - EPOCH_DAYS };
@@ -246,7 +249,8 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),
         SqlType::Tid if !crate::text::tid::is_valid(r.rest) => return Err(bad_format()),
-        SqlType::Bytea | SqlType::Tid => Datum::bytea(std::mem::take(&mut r.rest)),
+        SqlType::Tid => crate::tid::short::imported(std::mem::take(&mut r.rest), None),
+        SqlType::Bytea => Datum::bytea(std::mem::take(&mut r.rest)),
         SqlType::Date => Datum::Date(match r.i32()? {
             special @ (i32::MAX | i32::MIN) => special,
             days => crate::datetime::checked_date(i64::from(days) + i64::from(EPOCH_DAYS))?,

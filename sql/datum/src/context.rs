@@ -62,6 +62,9 @@ pub struct TypeContext {
     /// Some node may still run the previous release, and must not meet values that it would misread.
     #[serde(default)]
     pub is_upgrading: bool,
+    /// The session's handles for the `ctid`s of rows.
+    #[serde(skip)]
+    pub tids: Option<std::sync::Arc<crate::tid::short::Handles>>,
     /// Transaction start in microseconds since 1970 UTC: what `'now'`, `'today'` and friends read.
     pub now: i64,
 }
@@ -77,6 +80,7 @@ impl Default for TypeContext {
             is_xml_document: false,
             version: PgVersion::V15,
             is_upgrading: false,
+            tids: None,
             now: 0,
         }
     }

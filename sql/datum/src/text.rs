@@ -78,7 +78,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Void => Datum::void(),
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => one_byte(input),
-        SqlType::Tid => tid::parse(input)?,
+        SqlType::Tid => tid::parse(input, ctx)?,
         SqlType::Bytea => Datum::Bytea(parse_bytea(input)?.into()),
         SqlType::Date => Datum::Date(datetime::parse_date(input, ctx)?),
         SqlType::Time => Datum::Time(datetime::parse_time(input, ctx)?),
@@ -180,7 +180,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         }
         Datum::Text(v) if matches!(ty, SqlType::Xml) => xml::format(v, out),
         Datum::Text(v) | Datum::Json(v) | Datum::Citext(v) | Datum::Ltree(v) => out.push_str(v),
-        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => tid::format(v, out),
+        Datum::Bytea(v) if matches!(ty, SqlType::Tid) => tid::format(v, ctx, out),
         Datum::Bytea(v) => format_bytea(v, ctx.bytea_output, out),
         Datum::Date(v) => datetime::format_date(*v, ctx, out),
         Datum::Time(v) => datetime::format_time(*v, out),

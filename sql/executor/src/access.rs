@@ -176,7 +176,7 @@ impl Cursor {
         read_at: ReadAt,
     ) -> SqlResult<Self> {
         let index = (range.index != ROWS_INDEX).then(|| position(code, range.index)).transpose()?;
-        let keys = index.map_or(code.row_keys.keys(), |at| &code.indexes[at].keys);
+        let keys = index.map_or(code.row_keys.range_keys(), |at| &code.indexes[at].keys);
         let source = if range.is_unique {
             let mut points = Vec::new();
             rows.try_for_each(|row| KeyValues { keys, row, eval }.points(range, &mut points))?;

@@ -63,6 +63,7 @@ mod sets;
 mod sql_json;
 mod strings;
 mod system;
+mod tids;
 mod times;
 mod type_io;
 mod uuids;

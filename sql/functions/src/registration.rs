@@ -6,7 +6,7 @@
 use crate::{
     aggregates, array_order, arrays, assignment, crypto, enums, extensions, formatting, geometry,
     hashes, images, json, lsn, markings, multiranges, network, numbers, operator_names, operators,
-    pins, random, ranges, search, sets, strings, system, times, type_io, uuids, window, xml,
+    pins, random, ranges, search, sets, strings, system, tids, times, type_io, uuids, window, xml,
 };
 use expr::Volatility;
 use expr::registry::Registry;
@@ -83,8 +83,7 @@ fn register(r: &mut Registry) {
 /// Those that came with format 8.
 fn register_late(r: &mut Registry) {
     multiranges::register(r);
-    // `ctid`, from the values of a row's key.
-    r.strict("tid_of_key(any...) tid", |args, _| Ok(datum::tid::of_key(args)));
+    tids::register(r);
     geometry::register(r);
     network::register_macaddr8(r);
     xml::register(r);

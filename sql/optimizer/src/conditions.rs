@@ -55,32 +55,16 @@ pub(crate) fn equal_dates(condition: &Expr) -> Option<Expr> {
     comparison(Comparison::Eq, date.clone(), day).ok()
 }
 
-/// For an equality of two `ctid`s, the equalities of the key columns behind them. These let a join use the primary key.
-pub(crate) fn equal_keys(conjunct: &Expr) -> Vec<Expr> {
-    fn key_of(ctid: &Expr) -> &[Expr] {
-        match ctid {
-            Expr::Call { func, args, .. } if func.def.name == "tid_of_key" => args,
-            _ => &[],
-        }
-    }
-    let (left, right) = match conjunct {
-        Expr::Call { func, args, .. } if func.def.name == "=" && args.len() == 2 => {
-            (key_of(&args[0]), key_of(&args[1]))
-        }
-        _ => return Vec::new(),
-    };
-    if !left.iter().map(Expr::sql_type).eq(right.iter().map(Expr::sql_type)) {
-        return Vec::new();
-    }
-    let equal = |(a, b): (&Expr, &Expr)| comparison(Comparison::Eq, a.clone(), b.clone()).ok();
-    left.iter().zip(right).filter_map(equal).collect()
-}
-
 /// `left <op> right`.
 pub(crate) fn comparison(op: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+    with_resolver(|resolver| resolver.compare(op, left, right, None))
+}
+
+/// For expressions that depend on no setting.
+pub(crate) fn with_resolver<T>(resolve: impl FnOnce(&Resolver<'_>) -> T) -> T {
     let (types, params) = (TypeContext::default(), ParamTypes::default());
     let eval = EvalContext::new(&types, &NoSession);
-    Resolver::new(&eval, &params).compare(op, left, right, None)
+    resolve(&Resolver::new(&eval, &params))
 }
 
 /// LIMIT plus OFFSET, without overflow. A NULL makes it larger than any table.

@@ -48,12 +48,18 @@ impl Expander<'_> {
 
     fn scan(&mut self, scan: &Scan, partitions: &Arc<PartitionTree>) -> Result<Logical> {
         let pruning = Pruning::new(partitions, scan.cols.start, &scan.conjuncts, self.eval);
-        let (parent, cols) = (&*partitions.table, output_of(scan));
+        let (parent, cols) = (&*self.columns.tables[scan.table].clone(), output_of(scan));
+        let read = |leaf: &Arc<TableDescriptor>| match parent.has_xmin() {
+            true => Arc::new(leaf.with_xmin()),
+            false => leaf.clone(),
+        };
         let node = match pruning.leaves() {
             [] => Logical::Values { rows: Vec::new(), cols },
-            [leaf] if parent.ordinals_in(leaf).is_sorted() => self.in_place(scan, parent, leaf),
+            [leaf] if partitions.table.ordinals_in(leaf).is_sorted() => {
+                self.in_place(scan, parent, &read(leaf))
+            }
             leaves => {
-                let arms = leaves.iter().map(|leaf| self.arm(scan, parent, leaf));
+                let arms = leaves.iter().map(|leaf| self.arm(scan, parent, &read(leaf)));
                 Logical::Append { arms: arms.collect::<Result<_>>()?, cols }
             }
         };

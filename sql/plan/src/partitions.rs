@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// [the partitioned table's columns][hidden row id as int8, or NULL if the partition has a primary key][partition's OID]
 /// ```
 ///
-/// So does a scan of a table with children. Their keys may have other columns, so it has `ctid` in place of the row id.
+/// So does a scan of a table with children. Their keys may have other columns, so it has the key as a `tid` in place of the row id.
 #[derive(Debug)]
 pub struct PartitionTree {
     pub table: Arc<TableDescriptor>,

@@ -9,10 +9,15 @@ use std::sync::Arc;
 /// Computes a variable's value from the call and the relation's row type.
 pub(super) type Initializer = fn(&mut TriggerCall, &ColumnType, &Catalog) -> Datum;
 
-pub(super) fn variables(row_type: &SqlType) -> [(&'static str, SqlType, Initializer); 12] {
+pub(super) fn variables(row_type: &SqlType) -> [(&'static str, SqlType, Initializer); 16] {
     [
         ("new", row_type.clone(), |call, ty, _| record(call.new.take(), ty)),
         ("old", row_type.clone(), |call, ty, _| record(call.old.take(), ty)),
+        // The binder takes these for fields that the records lack.
+        ("old.xmin", SqlType::Xid, |call, _, _| call.xmins[0].map_or(Datum::Null, Datum::Oid)),
+        ("new.xmin", SqlType::Xid, |call, _, _| call.xmins[1].map_or(Datum::Null, Datum::Oid)),
+        ("old.tableoid", SqlType::Oid, |call, _, _| Datum::Oid(call.relation)),
+        ("new.tableoid", SqlType::Oid, |call, _, _| Datum::Oid(call.relation)),
         ("tg_name", SqlType::Name, |call, _, _| Datum::Text(call.name.clone())),
         ("tg_when", SqlType::Text, |call, _, _| Datum::text(call.timing)),
         ("tg_level", SqlType::Text, |call, _, _| {

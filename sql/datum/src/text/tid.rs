@@ -1,16 +1,19 @@
 //! The text form of a [`tid`](crate::tid), and which bytes are one.
 
-use crate::Datum;
+use crate::tid::short;
+use crate::{Datum, TypeContext};
 use sql_error::SqlError;
 use std::fmt::Write;
+use std::sync::Arc;
 
 pub(crate) const SHORT_BYTES: usize = 6;
 
 /// # Errors
 /// 22P02.
-pub(crate) fn parse(input: &str) -> Result<Datum, SqlError> {
+pub(crate) fn parse(input: &str, ctx: &TypeContext) -> Result<Datum, SqlError> {
     let parsed = || {
-        let inner = input.trim().strip_prefix('(')?.strip_suffix(')')?;
+        // PostgreSQL ignores what surrounds the parentheses.
+        let inner = input.split_once('(')?.1.split_once(')')?.0;
         let (block, offset) = inner.split_once(',')?;
         // PostgreSQL also takes the negative number with the same bits.
         let block = block.trim().parse::<i64>().ok()?;
@@ -26,12 +29,13 @@ pub(crate) fn parse(input: &str) -> Result<Datum, SqlError> {
                 }
             }
         }
-        Some(Datum::bytea(bytes))
+        Some(short::imported(&bytes, ctx.tids.as_deref()))
     };
     parsed().ok_or_else(|| SqlError::invalid_syntax("tid", input))
 }
 
-pub(crate) fn format(tid: &[u8], out: &mut String) {
+pub(crate) fn format(tid: &Arc<[u8]>, ctx: &TypeContext, out: &mut String) {
+    let tid = short::exported(tid, ctx.tids.as_deref());
     let Some((&[a, b, c, d, high, low], key)) = tid.split_first_chunk::<SHORT_BYTES>() else {
         return;
     };

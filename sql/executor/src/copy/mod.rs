@@ -246,7 +246,10 @@ impl CopyInState {
             }
             let value = match self.binary {
                 true => (self.records.encoding().decode_binary(&ty.ty, bytes))
-                    .and_then(|bytes| datum::binary::decode(ty, &bytes)),
+                    .and_then(|bytes| datum::binary::decode(ty, &bytes))
+                    .map(|value| {
+                        datum::tid::short::with_rows(value, &ty.ty, self.ctx.types.tids.as_deref())
+                    }),
                 false => text
                     .map_or_else(|| datum::binary::text_of(bytes), Ok)
                     .and_then(|text| datum::text::parse(ty, text, &self.ctx.types)),

@@ -79,7 +79,16 @@ pub(super) async fn rewrite(
     while let Some(mut hits) = pages.next().await? {
         ctx.check_cancel()?;
         let mut row_ids = match code.row_keys.is_hidden() {
-            true => shared.numbers.row_ids(hits.left(), code.table.row_id_min).await?,
+            true => {
+                shared
+                    .numbers
+                    .row_ids(
+                        hits.left(),
+                        code.table.row_id_min,
+                        ctx.host.row_id_source(&code.table),
+                    )
+                    .await?
+            }
             false => 0..0,
         };
         let (eval, by_owner) = (ctx.eval(), as_owner.eval());

@@ -17,6 +17,8 @@ pub struct Event {
     pub operation: TriggerEvent,
     pub old: Option<Row>,
     pub new: Option<Row>,
+    /// If a trigger may read it.
+    pub old_xmin: Option<u32>,
 }
 
 impl Event {
@@ -26,11 +28,16 @@ impl Event {
             (Some(_), Some(_)) => TriggerEvent::Update,
             (Some(_), None) => TriggerEvent::Delete,
         };
-        Self { operation, old, new }
+        Self { operation, old, new, old_xmin: None }
+    }
+
+    #[must_use]
+    pub(crate) fn with_xmin(self, old_xmin: Option<u32>) -> Self {
+        Self { old_xmin, ..self }
     }
 
     pub(crate) fn of_statement(operation: TriggerEvent) -> Self {
-        Self { operation, old: None, new: None }
+        Self { operation, old: None, new: None, old_xmin: None }
     }
 
     pub(crate) fn is_of_row(&self) -> bool {

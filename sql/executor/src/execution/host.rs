@@ -124,6 +124,9 @@ pub trait TransactionHost {
 
     fn current_rows(&self) -> &CurrentRows;
 
+    /// Where new rows of `table` get their hidden ids.
+    fn row_id_source(&self, table: &TableDescriptor) -> crate::sequence::Source;
+
     /// Whether other nodes know the table in this form. They do not if it is temporary, or if the transaction has changed it.
     fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool;
 }
@@ -187,6 +190,8 @@ pub struct TriggerCall {
     /// The relation's columns, by ordinal.
     pub old: Option<Row>,
     pub new: Option<Row>,
+    /// Of `old`, if the function may read it, and of `new`.
+    pub xmins: [Option<u32>; 2],
     /// By the names that REFERENCING gives them.
     pub transition_tables: Vec<(String, Arc<Vec<Row>>)>,
 }

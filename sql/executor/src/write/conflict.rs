@@ -94,12 +94,13 @@ async fn insert_group<'a>(
                 if matches!(action, ConflictAction::Update { .. }) {
                     touched.note(place.key.clone())?;
                 }
+                let row_id = leaf.row_keys.row_id(&place.key);
                 let row = writer.put(place, &mut ground.occupied)?;
                 modifier.effects.rows_written(writer, std::iter::once((None, &row))).await?;
                 if modifier.has_triggers {
                     modifier.after(&leaf, Event::of_row(None, Some(row.clone())), 0).await?;
                 }
-                out.push((position, modifier.stored(&leaf, row, false)));
+                out.push((position, modifier.stored(&leaf, (row, row_id), false)));
             }
             (Some(_), ConflictAction::Nothing) => {}
             (Some(Obstacle { row: existing, .. }), ConflictAction::Update { .. }) => {
@@ -321,7 +322,11 @@ impl<'a> Ground<'a> {
         let ctx = self.writer.ctx;
         let (filter, changes_key) = match &self.clause.action {
             ConflictAction::Update {
-                filter: Some(filter), changes_key, subqueries: None, ..
+                filter: Some(filter),
+                changes_key,
+                subqueries: None,
+                reads_xmin: false,
+                ..
             } if !filter.is_volatile()
                 && !filter.calls_routine()
                 && !self.plan.policies.is_active
@@ -495,6 +500,7 @@ impl<'a> Ground<'a> {
         let &ConflictAction::Update {
             ref set,
             ref filter,
+            reads_xmin,
             ref subqueries,
             changes_key,
             ref checks,
@@ -510,6 +516,9 @@ impl<'a> Ground<'a> {
         // First, so that no expression of the statement sees a hidden row.
         modifier.check_existing(|policies| &policies.existing_update, "new", &old).await?;
         let mut both: Row = old.iter().cloned().chain(excluded).collect();
+        if reads_xmin {
+            both.push(datum::Datum::Oid(Box::pin(super::stored_xmin(ctx, leaf, key)).await?));
+        }
         if let Some(subqueries) = subqueries {
             both = RowEvaluator::new(self.plan, ctx).extended(subqueries, &both).await?;
         }

@@ -55,7 +55,9 @@ mod writer;
 use crate::deferred::Event;
 use crate::execution::ExecContext;
 use crate::row_subqueries::RowEvaluator;
+use crate::table_code::TableCode;
 use crate::{calls, projection, rows};
+use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
 use expr::Expr;
 use futures::future::{BoxFuture, TryFutureExt};
@@ -207,9 +209,10 @@ async fn insert<'a>(
                 Box::pin(conflict::insert(plan, modifier, chunk, clause, &mut touched)).await?
             }
         };
-        for Stored { row, leaf, was_updated, old } in rows {
+        for Stored { row, leaf, row_id, was_updated, old } in rows {
             let xmax = if was_updated { (ctx.txn.id().0 as u32).max(1) } else { 0 };
-            let extra = [Datum::Oid(xmax), Datum::Oid(leaf), own_xmin(ctx)];
+            let row_id = row_id.map_or(Datum::Null, Datum::Int8);
+            let extra = [Datum::Oid(xmax), Datum::Oid(leaf), own_xmin(ctx), row_id];
             let extra: &[Datum] = if shows_extra { &extra } else { &[] };
             written.add(plan, [old.as_ref(), Some(&row)], extra, modifier).await?;
         }
@@ -247,8 +250,9 @@ async fn update(
             for (stored, (old, mut extra)) in new.into_iter().zip(extras) {
                 if plan.table.is_partitioned() {
                     extra[0] = Datum::Oid(stored.leaf);
-                } else if matches!(op.source, TargetSource::Rel { has_xmin: true, .. }) {
-                    extra[0] = own_xmin(ctx);
+                }
+                if matches!(op.source, TargetSource::Rel { has_xmin: true, .. }) {
+                    extra[usize::from(plan.table.covers_others())] = own_xmin(ctx);
                 }
                 written.add(plan, [old.as_ref(), Some(&stored.row)], &extra, modifier).await?;
             }
@@ -353,6 +357,17 @@ fn assignments(plan: &WritePlan) -> Vec<&(usize, Expr)> {
         }
         WriteOp::Insert(_) | WriteOp::Delete(_) => Vec::new(),
     }
+}
+
+/// `xmin` of the row at `key`, which the transaction has locked.
+async fn stored_xmin(ctx: &ExecContext, code: &TableCode, key: &Key) -> SqlResult<u32> {
+    let locked = ctx.txn.lock(std::slice::from_ref(key), LockMode::KeyShare, ctx.wait()).await?;
+    if let [LockedValue::Locked { value: Some(value), .. }] = &locked[..]
+        && let Datum::Oid(xmin) = code.view(value)?.xmin()?
+    {
+        return Ok(xmin);
+    }
+    Err(SqlError::internal("a locked row is gone"))
 }
 
 /// `xmin` of the rows that the statement writes.

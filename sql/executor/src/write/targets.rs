@@ -498,7 +498,8 @@ impl Targets<'_> {
             let extra = match self.question {
                 Question::Query { key_width, has_xmin, .. } if has_changed => {
                     if has_xmin {
-                        row[key_width] = self.leaf.view(&value)?.xmin()?;
+                        let xmin = self.leaf.view(&value)?.xmin()?;
+                        renew_xmin(&mut row[self.xmin_at(key_width)..], xmin)?;
                     }
                     changed.push(Target { key, old, lineage, extra: row, has_changed });
                     continue;
@@ -569,7 +570,8 @@ impl Targets<'_> {
                 versions.insert(key.clone(), (self.decode(&seen)?, newest, lineage));
                 let mut others = self.partners.get(&key).cloned().unwrap_or_default();
                 for other in others.iter_mut().filter(|_| has_xmin) {
-                    other[key_width] = answer[key_width].clone();
+                    let at = self.xmin_at(key_width);
+                    other[at..at + 2].clone_from_slice(&answer[at..at + 2]);
                 }
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
@@ -613,12 +615,35 @@ impl Targets<'_> {
         Ok(targets)
     }
 
+    /// The position of `xmin` in the rows that the query answers.
+    fn xmin_at(&self, key_width: usize) -> usize {
+        key_width + usize::from(self.code.table.covers_others())
+    }
+
     /// What a query like the one that found the rows answers, by their keys.
     async fn ask(&self, rel: &Rel) -> SqlResult<Vec<(Key, Row)>> {
         let Question::Query { key_width, .. } = self.question else { return Ok(Vec::new()) };
         let found = rows::collect(rel, &QueryContext::new(self.ctx.clone())).await?;
         found.into_iter().map(|row| Ok((self.key_of(&row, key_width)?, row))).collect()
     }
+}
+
+/// Puts a changed row's `xmin` into both of its places at the start of `row`.
+///
+/// # Errors
+/// 40001 if the row's `ctid` would not show the change.
+fn renew_xmin(row: &mut [Datum], xmin: Datum) -> SqlResult<()> {
+    if let (Datum::Oid(old), Datum::Oid(new)) = (&row[0], &xmin)
+        && old != new
+        && datum::tid::version(*old) == datum::tid::version(*new)
+    {
+        let message = "could not serialize access due to concurrent update";
+        let mut error = SqlError::new(sql_error::sqlstate::SERIALIZATION_FAILURE, message);
+        error.retryable = true;
+        return Err(error);
+    }
+    row[..2].fill(xmin);
+    Ok(())
 }
 
 /// Parts in which each key comes once, since one row beside several is several to a join.

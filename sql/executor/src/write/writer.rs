@@ -119,10 +119,13 @@ impl<'a> Writer<'a> {
         rows: Vec<Row>,
         rules: &Rules<'_>,
         effects: &mut Effects,
-    ) -> SqlResult<Vec<Row>> {
+    ) -> SqlResult<impl ExactSizeIterator<Item = (Row, Option<i64>)> + use<>> {
         let mut placed = self.place(rows, rules).await?;
+        let first = placed.first().and_then(|place| self.code.row_keys.row_id(&place.key));
         self.defer_all(&mut placed)?;
-        self.insert_placed(placed, effects).await
+        let rows = self.insert_placed(placed, effects).await?.into_iter().enumerate();
+        // Hidden row ids are consecutive.
+        Ok(rows.map(move |(at, row)| (row, first.map(|first| first + at as i64))))
     }
 
     async fn insert_placed(
@@ -492,11 +495,10 @@ impl<'a> Writer<'a> {
     pub(super) async fn place(&self, rows: Vec<Row>, rules: &Rules<'_>) -> SqlResult<Vec<Placed>> {
         let hidden = match self.code.row_keys.is_hidden() {
             true => {
-                self.ctx
-                    .host
-                    .shared()
+                let (host, min) = (&self.ctx.host, self.code.table.row_id_min);
+                host.shared()
                     .numbers
-                    .row_ids(rows.len(), self.code.table.row_id_min)
+                    .row_ids(rows.len(), min, host.row_id_source(&self.code.table))
                     .await?
             }
             false => 0..0,

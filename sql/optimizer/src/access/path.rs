@@ -70,7 +70,7 @@ impl Request<'_> {
     pub fn paths(&self) -> Vec<Path> {
         let mut paths = vec![match self.table.row_key() {
             RowKey::PrimaryKey(index) => self.through(index, None),
-            RowKey::Hidden => Path::full_scan(),
+            RowKey::Hidden => self.by_row_id(),
         }];
         let ordered = self.table.secondary_indexes().filter(|index| index.is_ordered());
         for index in ordered.filter(|i| i.state == IndexState::Public) {
@@ -95,6 +95,15 @@ impl Request<'_> {
         let (mut range, mut path) = (KeyRange::all(ROWS_INDEX), Path::full_scan());
         self.follow_order(index, &mut range, &mut path);
         if range.reverse { 0 } else { path.sorted }
+    }
+
+    /// Only conditions on `ctid` name a hidden row id.
+    fn by_row_id(&self) -> Path {
+        let found = terms(self.table, self.table.columns.len(), &[], &[], self.conjuncts);
+        let Some(Term { value, conjunct, .. }) = found.part else { return Path::full_scan() };
+        let is_unique = !matches!(value, KeyPart::IsNull);
+        let range = KeyRange { prefix: vec![value], is_unique, ..KeyRange::all(ROWS_INDEX) };
+        Path { used: vec![conjunct], ..Path::new(Access::Index { range, covering: false }) }
     }
 
     fn through_secondary(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Option<Path> {

@@ -144,7 +144,7 @@ impl Finder<'_> {
     ) {
         let ordinals = std::iter::once(&self.ordinal).chain(self.following);
         let values = sides.zip(ordinals).map_while(|((column, value), ordinal)| {
-            let ty = &self.table.columns[*ordinal].ty.ty;
+            let ty = &self.table.columns.get(*ordinal)?.ty.ty;
             let fits = key_column(column) == Some(*ordinal)
                 && is_free(value)
                 && match_of(value.sql_type(), ty).is_some();
@@ -209,7 +209,8 @@ impl Finder<'_> {
     }
 
     fn ty(&self) -> &SqlType {
-        &self.table.columns[self.ordinal].ty.ty
+        // The hidden row id follows the columns.
+        self.table.columns.get(self.ordinal).map_or(&SqlType::Int8, |column| &column.ty.ty)
     }
 
     fn matches(&self, value: &Expr) -> Option<Match> {

@@ -7,9 +7,7 @@
 //! conjuncts   a.id = b.a, c.a = a.id                       implied: b.a = c.a
 //! ```
 
-use crate::conditions::{
-    comparison, equal_dates, equal_keys, equality, factored, is_hashable, terms_of,
-};
+use crate::conditions::{comparison, equal_dates, equality, factored, is_hashable, terms_of};
 use crate::logical::{Apply, Col, Joins, Logical, Member};
 use expr::{Comparison, EvalContext, Expr};
 use plan::conditions::{reads, rejects_nulls};
@@ -43,13 +41,14 @@ pub(super) fn push(
     while absorb_member(joins) || reduce_outer_join(joins) || lift_subquery(joins, &mut lifted) {
         eval.charge(expr::work::STEP * joins.conjuncts.len())?;
     }
+    let lists = joins.members.iter_mut().map(|member| &mut member.on);
+    lists.chain([&mut joins.conjuncts]).try_for_each(super::ctid::by_keys)?;
     if joins.conjuncts.len() <= CONJUNCTS_MAX {
         derive_from_equalities(joins)?;
         derive_from_ors(joins);
         let lists = joins.members.iter_mut().map(|member| &mut member.on);
         for conditions in lists.chain([&mut joins.conjuncts]) {
-            let days = conditions.iter().filter_map(equal_dates);
-            let derived = days.chain(conditions.iter().flat_map(equal_keys));
+            let derived = conditions.iter().filter_map(equal_dates);
             conditions.extend(Vec::from_iter(derived.filter(|own| !conditions.contains(own))));
         }
     }

@@ -4,6 +4,7 @@
 //! Volatile conditions stay where they are.
 
 mod barrier;
+mod ctid;
 mod guards;
 pub(crate) mod join_graph;
 
@@ -34,6 +35,7 @@ pub(crate) fn push(tree: &mut Tree, conjuncts: Vec<Expr>, eval: &EvalContext<'_>
             (*tree, conjuncts) = (input.take(), all);
         }
         if let Logical::Scan(scan) = &mut *tree.node {
+            ctid::by_keys(&mut conjuncts)?;
             scan.conjuncts.append(&mut conjuncts);
             return Ok(());
         }

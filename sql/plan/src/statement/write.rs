@@ -259,6 +259,8 @@ pub enum ConflictAction {
         /// Those of `set` and `filter`.
         subqueries: Option<Arc<Subqueries>>,
         changes_key: bool,
+        /// The existing row's `xmin` follows the excluded row.
+        reads_xmin: bool,
         checks: Vec<Check>,
     },
 }
@@ -348,7 +350,7 @@ pub enum TargetSource {
         key_width: usize,
         joined: SourceId,
         target: Option<SourceId>,
-        /// The first extra column is the target's `xmin`.
+        /// The first two extra columns, after `tableoid` if there is one, are the target's `xmin`.
         has_xmin: bool,
     },
     /// `WHERE CURRENT OF cursor`.

@@ -124,7 +124,7 @@ impl Parser<'_> {
         };
         trigger::variables(&self.signature.returns.ty)
             .into_iter()
-            .filter(|(name, ..)| is_mentioned(name))
+            .filter(|(name, ..)| name.split('.').all(is_mentioned))
             .map(|(name, ty, initializer)| (self.declare(name, ty.into()), initializer))
             .collect()
     }

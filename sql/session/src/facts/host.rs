@@ -100,6 +100,10 @@ impl AuthorityHost for Facts {
 }
 
 impl TransactionHost for Facts {
+    fn row_id_source(&self, table: &catalog::TableDescriptor) -> executor::sequence::Source {
+        self.core.row_id_source(table, self.sequence_order, &*self.server.kv, &*self.txn)
+    }
+
     fn in_block(&self) -> bool {
         self.in_block
     }

@@ -95,6 +95,22 @@ impl SessionCore {
         if is_ordered { Source::Oracle { by_quorum: order.by_quorum } } else { Source::Node }
     }
 
+    /// A node's own ids are in order for a table that no other node writes.
+    pub(crate) fn row_id_source(
+        &self,
+        table: &catalog::TableDescriptor,
+        order: SequenceOrder,
+        kv: &dyn KvStore,
+        txn: &dyn KvTransaction,
+    ) -> Source {
+        let is_ordered = order.is_strong
+            && !catalog::temporary::is_temporary(table.oid)
+            && txn.summary().is_distributed
+            && kv.has_counters()
+            && !self.sequence_use.lock().is_provisional;
+        if is_ordered { Source::Oracle { by_quorum: order.by_quorum } } else { Source::Node }
+    }
+
     /// The session's next value of a sequence, if that is in memory.
     pub(crate) fn take_value(
         &self,

@@ -214,7 +214,13 @@ fn run_single_row(
         code,
         eval: &eval,
         row_id: &|| {
-            session.server.shared.numbers.take(1, code.table.row_id_min).map(|ids| ids.start)
+            let source = session.core.row_id_source(
+                table,
+                session.sequence_order(),
+                &*session.server.kv,
+                kv,
+            );
+            session.server.shared.numbers.try_row_id(code.table.row_id_min, source)
         },
         bytes_max: usize::try_from(room).ok()?,
     })?;

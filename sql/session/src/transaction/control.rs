@@ -67,6 +67,9 @@ impl Session {
         // After COMMIT AND CHAIN nobody speaks to the client in between.
         self.publish_token();
         *self.core.sequence_use.lock() = Default::default();
+        if let Some(handles) = &self.effective.types.tids {
+            handles.end_transaction();
+        }
         self.core.has_exported_snapshot.store(false, Ordering::Relaxed);
         self.txn = Transaction {
             isolation: self.effective.default_isolation,

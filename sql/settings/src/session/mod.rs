@@ -32,6 +32,7 @@ use crate::system::SystemSettings;
 use crate::{domain, version};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
+use datum::tid::short::Handles;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use plan::optimize::{Executor, Options, VectorIndexes};
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -114,6 +115,7 @@ pub struct Settings {
     version: PgVersion,
     /// For [`TypeContext::is_upgrading`].
     is_upgrading: bool,
+    tids: Arc<Handles>,
     slots: Vec<Slot>,
     /// `SET myapp.tenant = ...`: names with a dot that nobody knows.
     custom: BTreeMap<String, Slot>,
@@ -165,6 +167,7 @@ impl Settings {
             system,
             version: PgVersion::V15,
             is_upgrading: false,
+            tids: Arc::new(Handles::new(core_domain::random())),
             slots: vec![Slot::default(); SPECS.len()],
             custom: BTreeMap::new(),
             undo: Vec::new(),
@@ -555,6 +558,7 @@ impl Settings {
             is_xml_document: position("xmloption").is_some_and(|at| text(at) == "document"),
             version: self.version,
             is_upgrading: self.is_upgrading,
+            tids: Some(self.tids.clone()),
             now: 0,
         };
         let timeout =

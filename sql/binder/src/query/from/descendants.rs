@@ -2,7 +2,7 @@
 //!
 //! It is a UNION ALL, so the optimizer needs no rule for it. Each arm gives [located rows](plan::PartitionTree).
 
-use super::system_columns::ctid_of;
+use super::system_columns::{add_xmin, place_of};
 use super::{Source, stored_table, table_scan};
 use crate::state::Binder;
 use catalog::TableDescriptor;
@@ -14,29 +14,36 @@ use syntax::Result;
 use syntax::ast::{ObjectName, TableAlias};
 use syntax::options::SetOperator;
 
-/// The located rows of `parent` and, unless `only`, of its descendants.
+/// The located rows of `parent` and, unless `only`, of its descendants. `xmin` follows each if it `has_xmin`.
 pub(super) fn with_descendants(
     binder: &mut Binder<'_>,
     parent: &Arc<TableDescriptor>,
     name: &ObjectName,
     alias: Option<&TableAlias>,
     only: bool,
+    has_xmin: bool,
 ) -> Result<Source> {
     let Source { rel: Rel { mut fields, .. }, mut scope } =
         stored_table(binder, parent, name, alias, false)?;
-    for (name, ty) in [("ctid", SqlType::Tid), ("tableoid", SqlType::Oid)] {
-        scope.add_system_column(name, Expr::column(fields.len(), ty.clone()));
-        fields.push(Field::new(name, ty.into()));
-    }
+    scope.add_system_column("tableoid", Expr::column(fields.len() + 1, SqlType::Oid));
+    fields.extend([
+        Field::new("ctid", SqlType::Tid.into()),
+        Field::new("tableoid", SqlType::Oid.into()),
+    ]);
+    fields.extend(has_xmin.then(|| Field::new("xmin", SqlType::Xid.into())));
     let tables = if only { vec![parent] } else { binder.context.catalog.table_tree(parent.oid) };
     let mut arms = Vec::with_capacity(tables.len());
     for table in tables {
         binder.resolver.grow(table.columns.len() + fields.len())?;
-        let input = table_scan(table, true);
+        let (mut input, width) = (table_scan(table, true), table.columns.len());
+        if has_xmin {
+            add_xmin(&mut input, table);
+        }
         let column = |at: usize| Expr::column(at, input.fields[at].ty.clone());
         let mut exprs: Vec<Expr> = parent.ordinals_in(table).into_iter().map(column).collect();
-        exprs.push(ctid_of(binder, table)?);
+        exprs.push(place_of(binder, table, table, width + usize::from(has_xmin))?);
         exprs.push(Expr::constant(Datum::Oid(table.oid), SqlType::Oid));
+        exprs.extend(has_xmin.then(|| column(width)));
         arms.push(Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields.clone()));
     }
     Ok(Source { rel: union_all(arms), scope })

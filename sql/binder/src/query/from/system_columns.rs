@@ -1,18 +1,24 @@
 //! The system columns `tableoid`, `ctid`, `xmin` and `xmax`.
 //!
-//! `ctid` is computed from a row's key, and `xmin` is read from the stored row. Either can change what a scan must give,
+//! `xmin` is read from the stored row, and `ctid` is computed from it and the row's key. Either can change what a scan must give,
 //! and FROM is bound before the expressions that use them. So the first mention is noted, and the statement is bound again.
+//!
+//! The rows of an UPDATE or DELETE have `xmin` twice, because the writer replaces the first by its own:
+//!
+//! ```text
+//! [columns][row id, if any][tableoid, if the table covers others][xmin][old xmin][row id again, if any]
+//! ```
 
 use super::descendants::with_descendants;
 use super::partitions::with_partitions;
 use super::{Source, stored_table};
 use crate::query::scalar::column::{read_column, unless_absent};
-use crate::scope::{Presence, Scope, ScopeColumn, ScopeTable};
+use crate::scope::{Presence, ROW_VERSION, Scope, ScopeColumn, ScopeTable};
 use crate::state::Binder;
 use catalog::{Oid, Privileges, RowKey, TableDescriptor};
 use core_domain::TxnId;
 use datum::{Datum, SqlType};
-use expr::Expr;
+use expr::{Comparison, Expr};
 use plan::{Collation, Field, Rel, RelNode};
 use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
@@ -29,6 +35,9 @@ pub(crate) enum ScanUse {
     /// MERGE, and changes through a view. They cannot read `xmin`.
     ChangeWithoutXmin,
 }
+
+/// The field that keeps the `xmin` of a changed row's old version. It follows that of the new one.
+pub(crate) const OLD_XMIN: &str = "old xmin";
 
 impl Scope {
     /// For the first table. Only a name finds it.
@@ -53,47 +62,108 @@ pub(crate) fn scanned(
     usage: ScanUse,
     only: bool,
 ) -> Result<Source> {
-    if table.is_partitioned() {
-        return with_partitions(binder, table, name, alias, only);
-    }
-    if table.has_children() && !(only && usage == ScanUse::Read) {
-        return with_descendants(binder, table, name, alias, only);
-    }
     let has_ctid = is_mentioned(binder, table, "ctid");
-    let mut source = stored_table(binder, table, name, alias, has_ctid || usage != ScanUse::Read)?;
-    if table.has_children() {
-        let own = Expr::constant(Datum::Oid(table.oid), SqlType::Oid);
-        source.scope.add_system_column("tableoid", own);
-    }
-    let mut ctid = has_ctid.then(|| ctid_of(binder, table)).transpose()?;
-    if is_mentioned(binder, table, "xmin") && usage != ScanUse::ChangeWithoutXmin {
-        let width = table.columns.len();
-        let mut xmin = width;
-        add_xmin(&mut source.rel, table);
-        if usage == ScanUse::Change && table.row_key() == RowKey::Hidden {
-            // The writer expects the row id right after the table's own columns.
-            (source.rel, xmin) = (with_last_two_swapped(source.rel), width + 1);
-        } else if let Some(ctid) = &mut ctid {
-            ctid.map_columns(&|at| if at == width { at + 1 } else { at });
+    // The recheck of a locked row cannot read `xmin` through a parent.
+    let has_xmin = (has_ctid || is_mentioned(binder, table, "xmin"))
+        && usage != ScanUse::ChangeWithoutXmin
+        && !(usage == ScanUse::Lock && table.covers_others());
+    let width = table.columns.len();
+    let (mut source, place, xmin) = if table.is_partitioned() {
+        let mut source = with_partitions(binder, table, name, alias, only)?;
+        if has_xmin {
+            add_xmin(&mut source.rel, table);
+            source.rel = rearranged(source.rel, width, &[1, 2, 0]);
         }
-        source.scope.add_system_column("xmin", Expr::column(xmin, SqlType::Xid));
+        let place = has_ctid.then(|| located_place(binder, table, width, width + 1)).transpose()?;
+        (source, place, width + 2)
+    } else if table.has_children() && !(only && usage == ScanUse::Read) {
+        let source = with_descendants(binder, table, name, alias, only, has_xmin)?;
+        (source, Some(Expr::column(width, SqlType::Tid)), width + 2)
+    } else {
+        let mut source =
+            stored_table(binder, table, name, alias, has_ctid || usage != ScanUse::Read)?;
+        if table.has_children() {
+            let own = Expr::constant(Datum::Oid(table.oid), SqlType::Oid);
+            source.scope.add_system_column("tableoid", own);
+        }
+        let (mut xmin, mut row_id) = (width, width);
+        if has_xmin {
+            add_xmin(&mut source.rel, table);
+            row_id += 1;
+            if usage == ScanUse::Change && table.row_key() == RowKey::Hidden {
+                (source.rel, xmin, row_id) =
+                    (rearranged(source.rel, width, &[1, 0]), width + 1, width + 3);
+            }
+        }
+        let place = has_ctid.then(|| place_of(binder, table, table, row_id)).transpose()?;
+        (source, place, xmin)
+    };
+    if has_xmin && usage == ScanUse::Change {
+        let mut tail: Vec<usize> = (0..=xmin - width).chain([xmin - width]).collect();
+        tail.extend((xmin == width + 1).then_some(0));
+        source.rel = rearranged(source.rel, width, &tail);
+        source.rel.fields[xmin + 1].name = OLD_XMIN.into();
     }
-    ctid.into_iter().for_each(|ctid| source.scope.add_system_column("ctid", ctid));
+    let xmin = has_xmin.then(|| Expr::column(xmin, SqlType::Xid));
+    if let Some(place) = place.filter(|_| has_ctid) {
+        source.scope.add_system_column("ctid", ctid_of(binder, place, xmin.clone())?);
+    }
+    xmin.into_iter().for_each(|xmin| source.scope.add_system_column("xmin", xmin));
     Ok(source)
 }
 
-fn is_mentioned(binder: &Binder<'_>, table: &TableDescriptor, column: &'static str) -> bool {
+pub(crate) fn is_mentioned(
+    binder: &Binder<'_>,
+    table: &TableDescriptor,
+    column: &'static str,
+) -> bool {
     binder.scanned_system_columns.contains(&(table.oid, column))
 }
 
-/// Over the table's columns and its hidden row id.
-pub(super) fn ctid_of(binder: &Binder<'_>, table: &TableDescriptor) -> Result<Expr> {
-    let column = |at: usize| Expr::column(at, table.columns[at].ty.clone());
-    let key = match table.row_key() {
-        RowKey::Hidden => vec![Expr::column(table.columns.len(), SqlType::Int8)],
-        RowKey::PrimaryKey(_) => table.row_key_ordinals().into_iter().map(column).collect(),
+/// Without `xmin`, it matches every version of its row.
+fn ctid_of(binder: &Binder<'_>, place: Expr, xmin: Option<Expr>) -> Result<Expr> {
+    let xmin = xmin.unwrap_or_else(|| Expr::constant(Datum::Oid(0), SqlType::Xid));
+    binder.resolver.resolve_scalar("tid_with_version", vec![place, xmin], None)
+}
+
+/// The key of a row of `leaf` as a `tid`. The row has the columns of `table`, and a hidden row id at `row_id`.
+pub(super) fn place_of(
+    binder: &Binder<'_>,
+    leaf: &TableDescriptor,
+    table: &TableDescriptor,
+    row_id: usize,
+) -> Result<Expr> {
+    let key = match leaf.row_key() {
+        RowKey::Hidden => vec![Expr::column(row_id, SqlType::Int8)],
+        RowKey::PrimaryKey(_) => {
+            let ordinals = leaf.ordinals_in(table);
+            let column = |at: usize| Expr::column(ordinals[at], leaf.columns[at].ty.clone());
+            leaf.row_key_ordinals().into_iter().map(column).collect()
+        }
     };
     binder.resolver.resolve_scalar("tid_of_key", key, None)
+}
+
+/// The same for a row of any partition of `table`, which may have keys of their own.
+fn located_place(
+    binder: &Binder<'_>,
+    table: &TableDescriptor,
+    row_id: usize,
+    tableoid: usize,
+) -> Result<Expr> {
+    let (usual, mut branches) = (place_of(binder, table, table, row_id)?, Vec::new());
+    for leaf in binder.context.catalog.leaf_partitions(table.oid) {
+        let place = place_of(binder, leaf, table, row_id)?;
+        if place != usual {
+            let own = Expr::constant(Datum::Oid(leaf.oid), SqlType::Oid);
+            let tableoid = Expr::column(tableoid, SqlType::Oid);
+            branches.push((binder.resolver.compare(Comparison::Eq, tableoid, own, None)?, place));
+        }
+    }
+    Ok(match branches.is_empty() {
+        true => usual,
+        false => Expr::Case { branches, otherwise: Some(Box::new(usual)), ty: SqlType::Tid.into() },
+    })
 }
 
 /// Adds those of RETURNING to the `scope` of an INSERT. Returns the extra columns that they read.
@@ -101,18 +171,26 @@ pub(crate) fn inserted_system_columns(
     binder: &Binder<'_>,
     table: &TableDescriptor,
     scope: Option<&mut Scope>,
-) -> Result<[Field; 3]> {
+) -> Result<[Field; 4]> {
     // PostgreSQL's type of `xmax` is xid, which compares with integers, too.
-    let extras = [("xmax", SqlType::Oid), ("tableoid", SqlType::Oid), ("xmin", SqlType::Xid)];
+    let extras = [
+        ("xmax", SqlType::Oid),
+        ("tableoid", SqlType::Oid),
+        ("xmin", SqlType::Xid),
+        ("", SqlType::Int8),
+    ];
     if let Some(scope) = scope {
-        for (at, (name, ty)) in (table.columns.len()..).zip(&extras) {
+        let width = table.columns.len();
+        for (at, (name, ty)) in (width..).zip(&extras[..3]) {
             scope.add_system_column(name, Expr::column(at, ty.clone()));
         }
-        if is_mentioned(binder, table, "ctid")
-            && !table.is_partitioned()
-            && table.row_key() != RowKey::Hidden
-        {
-            scope.add_system_column("ctid", ctid_of(binder, table)?);
+        if is_mentioned(binder, table, "ctid") {
+            let place = match table.is_partitioned() {
+                true => located_place(binder, table, width + 3, width + 1)?,
+                false => place_of(binder, table, table, width + 3)?,
+            };
+            let xmin = Expr::column(width + 2, SqlType::Xid);
+            scope.add_system_column("ctid", ctid_of(binder, place, Some(xmin))?);
         }
     }
     Ok(extras.map(|(name, ty)| Field::new(name, ty.into())))
@@ -183,7 +261,11 @@ fn find_system_column(
 ) -> Result<Option<Found>> {
     for (at, level) in binder.levels.iter().enumerate().rev().filter(|(_, own)| !own.hidden) {
         let scope = &level.scope;
-        let is_stored = |own: &&ScopeTable| own.relation.is_some() && own.rowless.is_none();
+        let is_stored = |own: &&ScopeTable| {
+            own.relation.is_some()
+                && (own.rowless.is_none()
+                    || own.rowless == Some(ROW_VERSION) && !qualifier.is_empty())
+        };
         let mut tables = scope.tables.iter().filter(is_stored);
         let table = match qualifier {
             [] => tables.next(),
@@ -206,7 +288,7 @@ fn find_system_column(
 }
 
 /// Makes a scan of `table` give `xmin` after the table's own columns.
-fn add_xmin(scan: &mut Rel, table: &TableDescriptor) {
+pub(super) fn add_xmin(scan: &mut Rel, table: &TableDescriptor) {
     if let RelNode::Scan { table: scanned, columns, .. } = &mut scan.node {
         *scanned = Arc::new(table.with_xmin());
         columns.push(table.columns.len());
@@ -214,11 +296,10 @@ fn add_xmin(scan: &mut Rel, table: &TableDescriptor) {
     }
 }
 
-fn with_last_two_swapped(input: Rel) -> Rel {
-    let (mut fields, last) = (input.fields.clone(), input.width() - 1);
-    let column = |(at, field): (usize, &Field)| Expr::column(at, field.ty.clone());
-    let mut exprs: Vec<Expr> = fields.iter().enumerate().map(column).collect();
-    fields.swap(last - 1, last);
-    exprs.swap(last - 1, last);
+/// The first `width` columns of `input`, and then those that `tail` numbers from there on.
+fn rearranged(input: Rel, width: usize, tail: &[usize]) -> Rel {
+    let column =
+        |at: usize| (Expr::column(at, input.fields[at].ty.clone()), input.fields[at].clone());
+    let (exprs, fields) = (0..width).chain(tail.iter().map(|at| width + at)).map(column).unzip();
     Rel::new(RelNode::Project { input: Box::new(input), exprs }, fields)
 }

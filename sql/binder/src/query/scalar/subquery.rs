@@ -173,8 +173,11 @@ pub(crate) fn compute_first(binder: &mut Binder<'_>, predicate: &mut Expr) {
             (_, Some((_, left, right))) => (left, right),
             (_, None) => continue,
         };
-        let is_key =
-            |e: &Expr| matches!(e, Expr::Column { index, .. } if leads_a_key(binder, *index));
+        let is_key = |e: &Expr| match e {
+            Expr::Column { index, .. } => leads_a_key(binder, *index),
+            Expr::Call { func, .. } => func.def.name == "tid_with_version",
+            _ => false,
+        };
         let value = match (is_key(left), is_key(right)) {
             (true, false) => right,
             (false, true) => left,

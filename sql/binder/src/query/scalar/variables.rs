@@ -225,6 +225,10 @@ pub(super) fn bind_variable(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<
     let is_added = assigned.is_some_and(|row| row.names.iter().all(|own| **own != *field.name));
     let value = if is_added { with_current_fields(binder, value) } else { value };
     let Ok(mut value) = binder.resolver.field(value, &field.name, None) else {
+        let system = format!("{}.{}", name.name, field.name);
+        if let Some(own) = all.names.iter().find(|own| *own.name == *system) {
+            return read_variable(binder, &all, own.variable, name.pos).map(Some);
+        }
         let message = format!("record \"{}\" has no field \"{}\"", name.name, field.name);
         return Err(SqlError::new(sqlstate::UNDEFINED_COLUMN, message));
     };

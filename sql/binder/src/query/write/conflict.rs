@@ -4,13 +4,14 @@ use super::updatable::{Target, target_scope};
 use super::update::{assigns_key, bind_assignments};
 use super::{bind_checks, bind_generated, row_scope, stored_expr};
 use crate::query::condition::row_subqueries;
+use crate::query::from::system_columns::is_mentioned;
 use crate::query::from::table_fields;
 use crate::query::scalar::{bind_condition, bind_exprs};
 use crate::query::select::keys::depend_on_literals;
 use crate::scope::{Clause, Scope, placeholders};
 use crate::state::Binder;
 use catalog::{IndexDescriptor, IndexId, Privileges, TableDescriptor};
-use datum::Category;
+use datum::{Category, SqlType};
 use expr::Expr;
 use plan::conditions::{is_same, only_if};
 use plan::{ConflictAction, OnConflict, UndecidedArbiters, implies};
@@ -67,6 +68,10 @@ pub(super) fn on_conflict(
     let excluded = target_scope(binder, target, &insert.table, Some(&alias))?;
     scope.append(excluded, table.columns.len());
     scope.star.truncate(target.width());
+    let reads_xmin = is_mentioned(binder, table, "xmin") && !target.is_view();
+    if reads_xmin {
+        scope.add_system_column("xmin", Expr::column(2 * table.columns.len(), SqlType::Xid));
+    }
     binder.push_level(scope, Clause::UpdateSet);
     let bound = conflict_update(binder, set, filter.as_ref(), target);
     let level = binder.pop_level();
@@ -79,14 +84,16 @@ pub(super) fn on_conflict(
     }
     let mut exprs: Vec<&mut Expr> =
         set.iter_mut().map(|(_, value)| value).chain(&mut filter).collect();
-    let fields = [table_fields(table), table_fields(table)].concat();
+    let mut fields = [table_fields(table), table_fields(table)].concat();
+    fields.extend(reads_xmin.then(|| plan::Field::new("xmin", SqlType::Xid.into())));
     let subqueries = row_subqueries(binder, fields, level.subqueries, &mut exprs)?;
     let assigned: Vec<usize> = set.iter().map(|(o, _)| *o).collect();
     let changes_key = assigns_key(binder, table, &assigned);
     let mut touched = assigned;
     touched.extend(bind_generated(binder, table, Some(&touched))?.iter().map(|(o, _)| *o));
     let checks = bind_checks(binder, table, Some(&touched))?;
-    let action = ConflictAction::Update { set, filter, subqueries, changes_key, checks };
+    let action =
+        ConflictAction::Update { set, filter, subqueries, changes_key, reads_xmin, checks };
     Ok(OnConflict { arbiters, undecided, action })
 }
 

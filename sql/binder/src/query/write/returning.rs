@@ -6,10 +6,11 @@
 //! ```
 
 use crate::query::condition::row_subqueries;
+use crate::query::from::system_columns::OLD_XMIN;
 use crate::query::from::table_fields;
 use crate::query::scalar::column::read_column;
 use crate::query::select::{project, select_list};
-use crate::scope::{Clause, Presence, Scope, ScopeColumn, ScopeTable};
+use crate::scope::{Clause, Presence, ROW_VERSION, Scope, ScopeColumn, ScopeTable};
 use crate::state::Binder;
 use catalog::TableDescriptor;
 use datum::SqlType;
@@ -52,7 +53,17 @@ pub(super) fn bind_returning(
     let (width, versions_at) = (own.len(), own.len() + extras.len());
     for (version, name) in version_names(binder, clause, &scope)?.into_iter().enumerate() {
         let start = versions_at + version * (width + 1);
-        name.into_iter().for_each(|name| add_version(&mut scope, target, name, start, width));
+        let Some(name) = name else { continue };
+        // Where this version has what the target's system columns read. The extras are of the new one.
+        let old_xmin = extras.iter().position(|own| *own.name == *OLD_XMIN).map(|at| width + at);
+        let place = |at: usize| match (at.checked_sub(width).map(|at| &*extras[at].name), version) {
+            (None, _) => Some(start + at),
+            (Some(_), 1) => Some(at),
+            (Some("xmin"), _) => old_xmin,
+            (Some("tableoid"), _) if table.is_partitioned() => None,
+            (Some(_), _) => old_xmin.map(|_| at),
+        };
+        add_version(&mut scope, target, name, start + width, &place);
     }
     binder.push_level(scope, Clause::Returning);
     let outputs = select_list(binder, &clause.items);
@@ -109,25 +120,40 @@ pub(crate) fn merge_action_call(binder: &mut Binder<'_>, call: &Call, pos: Pos) 
     Some(read_column(binder, level, column, pos))
 }
 
-/// Adds a copy of the table at position `target`, over a row of `width` columns that begins at `start`.
-fn add_version(scope: &mut Scope, target: usize, name: String, start: usize, width: usize) {
-    let exists = Expr::column(start + width, SqlType::Bool);
-    let ScopeTable { columns: originals, relation, .. } = scope.tables[target].clone();
-    let first = scope.columns.len();
-    for original in originals {
-        let mut column = ScopeColumn { bare: false, ..scope.columns[original].clone() };
-        column.expr.map_columns(&|at| start + at);
-        if !matches!(column.expr, Expr::Column { .. }) {
-            // A view's expression need not be NULL where its columns are.
-            let (ty, branches) = (column.expr.ty().clone(), vec![(exists.clone(), column.expr)]);
-            column.expr = Expr::Case { branches, otherwise: None, ty };
+/// Adds a copy of the table at position `target`, over the columns that `place` gives. Column `exists` says whether it has a row.
+fn add_version(
+    scope: &mut Scope,
+    target: usize,
+    name: String,
+    exists: usize,
+    place: &dyn Fn(usize) -> Option<usize>,
+) {
+    let witness = Expr::column(exists, SqlType::Bool);
+    let ScopeTable { columns, system, relation, .. } = scope.tables[target].clone();
+    let mut copy = |originals: Vec<usize>, are_null_without_row: bool| {
+        let first = scope.columns.len();
+        for original in originals {
+            let mut column = ScopeColumn { bare: false, ..scope.columns[original].clone() };
+            if column.expr.columns().into_iter().any(|at| place(at).is_none()) {
+                continue;
+            }
+            column.expr.map_columns(&|at| place(at).unwrap_or(at));
+            if !are_null_without_row || !matches!(column.expr, Expr::Column { .. }) {
+                // A view's expression need not be NULL where its columns are.
+                let (ty, branches) =
+                    (column.expr.ty().clone(), vec![(witness.clone(), column.expr)]);
+                column.expr = Expr::Case { branches, otherwise: None, ty };
+            }
+            scope.columns.push(column);
         }
-        scope.columns.push(column);
-    }
+        Vec::from_iter(first..scope.columns.len())
+    };
+    let (columns, system) = (copy(columns, true), copy(system, false));
     scope.tables.push(ScopeTable {
         relation,
-        rowless: Some("a version of a row"),
-        presence: Presence::Witness(start + width, SqlType::Bool.into()),
-        ..ScopeTable::named(name, (first..scope.columns.len()).collect())
+        system,
+        rowless: Some(ROW_VERSION),
+        presence: Presence::Witness(exists, SqlType::Bool.into()),
+        ..ScopeTable::named(name, columns)
     });
 }

@@ -175,7 +175,7 @@ fn find_targets(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>)
     if set.iter().any(|(_, value)| reads_row_id(value)) {
         return Err(SqlError::unsupported("system column ctid in this place"));
     }
-    let has_xmin = target_width > width + hidden && !table.covers_others();
+    let has_xmin = target_width > width + hidden + usize::from(table.covers_others());
     let scope = placed_scope(level.scope.clone(), &place, reads_row_id);
     let (returning, returns_columns) = bind_returning(
         binder,

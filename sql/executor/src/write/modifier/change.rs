@@ -9,9 +9,9 @@ use crate::partitions::mark_moved;
 use crate::table_code::TableCode;
 use crate::write::postponed::Postponed;
 use crate::write::routing::{self, convert};
-use crate::write::triggers::may_replace_updates;
+use crate::write::triggers::{may_read_xmin, may_replace_updates};
 use crate::write::unique::Occupied;
-use crate::write::{Change, Effects};
+use crate::write::{Change, Effects, stored_xmin};
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use plan::Check;
@@ -40,23 +40,34 @@ impl<'a> Modifier<'a> {
         rows: Vec<(Key, Row)>,
     ) -> SqlResult<usize> {
         let writer = self.writer(leaf);
-        let mut doomed = Vec::with_capacity(rows.len());
+        let (mut doomed, mut xmins) = (Vec::with_capacity(rows.len()), Vec::new());
         for (key, row) in rows {
             writer.refuse_stale(&key, "updated")?;
-            let mut event = Event::of_row(Some(convert(row, &self.root, leaf)), None);
+            let xmin = self.xmin_for_triggers(leaf, &key).await?;
+            let mut event =
+                Event::of_row(Some(convert(row, &self.root, leaf)), None).with_xmin(xmin);
             if let (true, Some(row)) = (self.before(leaf, &mut event).await?, event.old) {
                 doomed.push((key, row));
+                xmins.push(xmin);
             }
         }
         let queued = self.effects.queue.len();
         writer.delete(&doomed, self.effects).await?;
         let (count, actions) = (doomed.len(), self.effects.queue.len() - queued);
         if self.has_triggers {
-            for (_, row) in doomed {
-                self.after(leaf, Event::of_row(Some(row), None), actions).await?;
+            for ((_, row), xmin) in doomed.into_iter().zip(xmins) {
+                self.after(leaf, Event::of_row(Some(row), None).with_xmin(xmin), actions).await?;
             }
         }
         Ok(count)
+    }
+
+    /// Of the locked row at `key`, if a trigger of `leaf` may read `OLD.xmin`.
+    async fn xmin_for_triggers(&self, leaf: &TableCode, key: &Key) -> SqlResult<Option<u32>> {
+        if !may_read_xmin(&leaf.table, &self.ctx.catalog) {
+            return Ok(None);
+        }
+        Box::pin(stored_xmin(self.ctx, leaf, key)).await.map(Some)
     }
 
     /// Updates rows that `leaf` stores. Returns the new versions that no trigger has skipped, in their order.
@@ -138,8 +149,9 @@ impl<'a> Modifier<'a> {
         leaf: &Arc<TableCode>,
         change: Change,
     ) -> SqlResult<Option<Change>> {
-        let Change { key, old, lineage, new } = change;
+        let Change { key, old, mut lineage, new } = change;
         self.writer(leaf).refuse_stale(&key, "updated")?;
+        lineage.xmin = self.xmin_for_triggers(leaf, &key).await?;
         let [old, mut new] = [old, new].map(|row| convert(row, &self.root, leaf));
         if may_replace_updates(&leaf.table) {
             // Generated columns get their values after the triggers.
@@ -148,7 +160,7 @@ impl<'a> Modifier<'a> {
                 .filter(|(column, _)| column.generated.is_some())
                 .for_each(|(_, value)| *value = Datum::Null);
         }
-        let mut event = Event::of_row(Some(old), Some(new));
+        let mut event = Event::of_row(Some(old), Some(new)).with_xmin(lineage.xmin);
         let goes_on = self.before(leaf, &mut event).await?;
         Ok(event.old.zip(event.new).filter(|_| goes_on).map(|(old, new)| Change {
             key,
@@ -191,12 +203,12 @@ impl<'a> Modifier<'a> {
         }
         let actions = self.effects.queue.len() - queued;
         let mut stored = Vec::with_capacity(changes.len());
-        for Change { old, new, .. } in changes {
+        for Change { key, old, lineage, new } in changes {
             if self.has_triggers {
-                Box::pin(self.after(leaf, Event::of_row(Some(old), Some(new.clone())), actions))
-                    .await?;
+                let event = Event::of_row(Some(old), Some(new.clone())).with_xmin(lineage.xmin);
+                Box::pin(self.after(leaf, event, actions)).await?;
             }
-            stored.push(self.stored(leaf, new, true));
+            stored.push(self.stored(leaf, (new, leaf.row_keys.row_id(&key)), true));
         }
         Ok(stored)
     }
@@ -207,11 +219,11 @@ impl<'a> Modifier<'a> {
         from: &Arc<TableCode>,
         change: Change,
     ) -> SqlResult<Option<Stored>> {
-        let (Change { key, old, new, .. }, ctx) = (change, self.ctx);
+        let (Change { key, old, lineage, new }, ctx) = (change, self.ctx);
         let new = convert(new, from, &self.root);
         routing::require_admitted(ctx, &self.root, &new)?;
         ctx.txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
-        let mut deletion = Event::of_row(Some(old.clone()), None);
+        let mut deletion = Event::of_row(Some(old.clone()), None).with_xmin(lineage.xmin);
         if !self.before(from, &mut deletion).await? {
             return Ok(None);
         }
@@ -224,11 +236,12 @@ impl<'a> Modifier<'a> {
             return self.effects.row_changed(&writer, &old, None).map(|()| None);
         };
         let rules = self.rules_of(&to)?;
-        let new = self.writer(&to).insert(vec![new], &rules.get(), self.effects).await?.remove(0);
+        let inserted = self.writer(&to).insert(vec![new], &rules.get(), self.effects).await?.next();
+        let (new, row_id) = inserted.ok_or_else(|| SqlError::internal("a moved row is gone"))?;
         self.note_moved(&key, &to, &new)?;
         self.effects.row_moved(&writer, &old, &to, &new)?;
         self.after_move(&to, Event::of_row(None, Some(new.clone()))).await?;
-        Ok(Some(self.stored(&to, new, true)))
+        Ok(Some(self.stored(&to, (new, row_id), true)))
     }
 
     async fn after_move(&mut self, leaf: &Arc<TableCode>, half: Event) -> SqlResult<()> {

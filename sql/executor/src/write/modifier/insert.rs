@@ -25,7 +25,7 @@ impl Modifier<'_> {
             return Box::pin(self.insert_by_leaf(rows)).await;
         }
         let rows = self.writer(&self.root).insert(rows, &self.rules, self.effects).await?;
-        Ok(rows.into_iter().map(|row| self.stored(&self.root, row, false)).collect())
+        Ok(rows.map(|row| self.stored(&self.root, row, false)).collect())
     }
 
     /// As [`Writer::load`], unless a trigger or a routine must see the rows. Returns how many were written.
@@ -67,7 +67,7 @@ impl Modifier<'_> {
         written.sort_unstable_by_key(|(at, ..)| *at);
         for (_, leaf, row) in written {
             if self.has_triggers {
-                self.after(&leaf, Event::of_row(None, Some(row.clone())), 0).await?;
+                self.after(&leaf, Event::of_row(None, Some(row.0.clone())), 0).await?;
             }
             stored.push(self.stored(&leaf, row, false));
         }

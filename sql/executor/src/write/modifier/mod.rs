@@ -62,6 +62,8 @@ pub struct Modifier<'a> {
 pub struct Stored {
     pub row: Row,
     pub leaf: Oid,
+    /// If the leaf has no primary key.
+    pub row_id: Option<i64>,
     pub was_updated: bool,
     /// What ON CONFLICT has replaced, if RETURNING reads it.
     pub old: Option<Row>,
@@ -247,9 +249,14 @@ impl<'a> Modifier<'a> {
         })
     }
 
-    pub(super) fn stored(&self, leaf: &TableCode, row: Row, was_updated: bool) -> Stored {
+    pub(super) fn stored(
+        &self,
+        leaf: &TableCode,
+        (row, row_id): (Row, Option<i64>),
+        was_updated: bool,
+    ) -> Stored {
         let row = routing::convert(row, leaf, &self.root);
-        Stored { row, leaf: leaf.table.oid, was_updated, old: None }
+        Stored { row, leaf: leaf.table.oid, row_id, was_updated, old: None }
     }
 
     /// Fires the BEFORE or INSTEAD OF triggers of a row of `leaf`. `false`: one has skipped it.
@@ -271,7 +278,7 @@ impl<'a> Modifier<'a> {
             .new
             .or(event.old)
             .filter(|_| is_done)
-            .map(|row| self.stored(&self.root, row, false)))
+            .map(|row| self.stored(&self.root, (row, None), false)))
     }
 
     /// A row of `leaf` has been written, which has queued so many foreign key `actions`.

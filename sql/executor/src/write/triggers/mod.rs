@@ -127,6 +127,7 @@ impl Triggers<'_> {
             is_for_row: trigger.for_each_row,
             depth: 1 + u32::from(self.is_in_action),
             made_by,
+            xmins: [event.old_xmin, event.new.as_ref().map(|_| self.ctx.xmin())],
             old: event.old,
             new: event.new,
             transition_tables,
@@ -187,4 +188,14 @@ pub(super) fn may_replace_updates(table: &TableDescriptor) -> bool {
 /// Whether it runs between the writes of a statement's rows.
 pub(super) fn precedes_rows(trigger: &TriggerDescriptor) -> bool {
     trigger.for_each_row && trigger.timing != TriggerTiming::After
+}
+
+/// Whether the function of a row trigger of `table` has the word `xmin` in it.
+pub(super) fn may_read_xmin(table: &catalog::TableDescriptor, catalog: &catalog::Catalog) -> bool {
+    table.triggers.iter().filter(|trigger| trigger.for_each_row).any(|trigger| {
+        let FunctionRef::Routine(oid) = &trigger.function else { return false };
+        catalog.routine(*oid).is_some_and(|routine| {
+            routine.body.as_bytes().windows(4).any(|own| own.eq_ignore_ascii_case(b"xmin"))
+        })
+    })
 }
