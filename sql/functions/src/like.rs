@@ -189,3 +189,49 @@ pub(crate) fn similar_to_regex(pattern: &str, escape: Option<&str>) -> Result<St
     out.push_str(")$");
     Ok(out)
 }
+
+/// LIKE in a nondeterministic collation: each run of literal characters matches the substrings that equal it there.
+pub(crate) fn matches_in(
+    collator: &datum::Collator,
+    subject: &str,
+    pattern: &str,
+    ctx: &EvalContext<'_>,
+) -> Result<bool> {
+    let bounds: Vec<usize> =
+        subject.char_indices().map(|(at, _)| at).chain([subject.len()]).collect();
+    // For each bound, whether the pattern so far matches the subject up to it.
+    let mut reached = vec![false; bounds.len()];
+    reached[0] = true;
+    let mut pattern = pattern.chars().peekable();
+    while let Some(first) = pattern.peek().copied() {
+        ctx.charge(bounds.len())?;
+        let Some(least) = reached.iter().position(|is| *is) else { return Ok(false) };
+        if matches!(first, '%' | '_') {
+            pattern.next();
+            if first == '%' {
+                reached[least..].fill(true);
+            } else {
+                reached.rotate_right(1);
+                reached[0] = false;
+            }
+            continue;
+        }
+        let mut literal = String::new();
+        while let Some(own) = pattern.next_if(|own| !matches!(own, '%' | '_')) {
+            literal.push(match own {
+                '\\' => pattern.next().ok_or_else(trailing_escape)?,
+                own => own,
+            });
+        }
+        let last_only = if pattern.peek().is_none() { bounds.len() - 1 } else { 0 };
+        let starts = std::mem::replace(&mut reached, vec![false; bounds.len()]);
+        for start in (least..bounds.len()).filter(|at| starts[*at]) {
+            for end in start.max(last_only)..bounds.len() {
+                let part = &subject[bounds[start]..bounds[end]];
+                ctx.charge(expr::work::STEP + part.len())?;
+                reached[end] = reached[end] || collator.compare(part, &literal).is_eq();
+            }
+        }
+    }
+    Ok(reached[bounds.len() - 1])
+}

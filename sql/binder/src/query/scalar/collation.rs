@@ -202,7 +202,16 @@ pub(super) fn tell_function(
     if is_nondeterministic(binder, collation)?
         && let Some(what) = needs_bytes(function)
     {
-        return Err(not_supported_for(what));
+        let is_like = what == "LIKE" && *ty != SqlType::Citext;
+        if !is_like || binder.context.types.version == datum::PgVersion::V15 {
+            return Err(not_supported_for(what));
+        }
+        let name = if function.def.name == "~~" { "collated_like" } else { "collated_not_like" };
+        let (def, order) =
+            (&expr::registry::functions(name)[0], text_order(binder, collation, ty)?);
+        *function =
+            Arc::new(BoundFunction { def: expr::FuncRef(def), order, ..(**function).clone() });
+        return Ok(());
     }
     let (mut order, mut ctype) = (None, Ctype::default());
     match function.def.name {
