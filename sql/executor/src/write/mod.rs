@@ -112,6 +112,7 @@ impl Written {
         let row = new.or(old).unwrap_or_default();
         self.count += 1;
         if !plan.view_checks.is_empty()
+            && new.is_some()
             && let Some(view) =
                 Box::pin(RowEvaluator::new(plan, ctx).first_violated(&plan.view_checks, row))
                     .await?

@@ -7,24 +7,28 @@
 //! ```
 
 use super::insert::{NewRow, insert_columns, write_planned, written_row};
+use super::instead::has_instead_trigger;
 use super::returning::bind_returning;
-use super::updatable::{Command, Target, write_target};
+use super::updatable::{
+    Command, Target, close_target, need_on_target, target_scope, view_checks, write_target,
+};
 use super::update::{assigns_key, bind_assignments, placed_scope};
 use super::{bind_checks, bind_generated};
+use crate::query::condition::restricted;
 use crate::query::cte::{close_with, copy_into_clauses, open_with};
 use crate::query::from::join_clause::combine;
 use crate::query::from::partitions::row_key_columns;
 use crate::query::from::system_columns::{ScanUse, scanned};
-use crate::query::from::{Source, bind_from, check_aliases, readable};
-use crate::query::policy::{Action, policy_checks};
+use crate::query::from::{Source, bind_from, check_aliases};
+use crate::query::policy::{Action, policy_checks, visible_rows};
 use crate::query::scalar::bind_condition;
 use crate::query::scalar::subquery::place_subqueries;
 use crate::query::select::project;
 use crate::scope::{Clause, Presence, Scope, placeholders};
 use crate::simplify::simplify;
 use crate::state::Binder;
-use catalog::{Privileges, Relation, RowKey};
-use datum::SqlType;
+use catalog::{Privileges, Relation, RowKey, ViewDescriptor};
+use datum::{PgVersion, SqlType};
 use expr::{Comparison, Expr};
 use plan::conditions::only_if;
 use plan::optimize::Plans;
@@ -35,6 +39,7 @@ use syntax::Result;
 use syntax::ast::{
     JoinCondition, JoinType, Merge, MergeAction as AstAction, MergeClause, MergeMatch, TableAlias,
 };
+use syntax::schema::PolicyCommand;
 
 /// The source joined with the target.
 struct Joined {
@@ -60,7 +65,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     let open = merge.with.as_ref().map(|with| open_with(binder, with)).transpose()?;
     let relation = binder.relation(&merge.table)?;
     let kind = match relation {
-        Relation::View(_) => Some("views"),
+        Relation::View(_) if binder.context.types.version == PgVersion::V15 => Some("views"),
         Relation::Table(table) if table.materialized.is_some() => Some("materialized views"),
         _ => None,
     };
@@ -69,7 +74,14 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
             .with_detail(format!("This operation is not supported for {kind}.")));
     }
+    let instead = || SqlError::unsupported("MERGE into a view with INSTEAD OF triggers");
+    if matches!(relation, Relation::View(view) if has_instead_triggers(view)) {
+        return Err(instead());
+    }
     let target = write_target(binder, &merge.table, Command::Update)?;
+    if target.instead.is_some() || target.descriptors().any(has_instead_triggers) {
+        return Err(instead());
+    }
     let [source, target_id] = [binder.fresh_source(), binder.fresh_source()];
     let joined = merge_join(binder, merge, &target, [source, target_id])?;
     binder.push_level(joined.source.scope.clone(), Clause::MergeWhen);
@@ -93,6 +105,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
         // A row that is returned must also pass the policies for SELECT.
         checked.push(Action::Insert);
     }
+    close_target(binder, &target)?;
     let partition = target.table.covers_others().then(|| joined.key[0]);
     let op = MergeOp {
         rel: Box::new(simplify(rel, binder.resolver.ctx)?),
@@ -109,7 +122,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     Ok(WritePlan {
         op: WriteOp::Merge(op),
         checks: bind_checks(binder, &target.table, None)?,
-        view_checks: Vec::new(),
+        view_checks: view_checks(binder, &target)?,
         policies: policy_checks(binder, target.policies.as_ref(), &checked, true)?,
         instead: false,
         generated: bind_generated(binder, &target.table, None)?,
@@ -168,10 +181,16 @@ fn merge_join(
         &merge.table,
         alias.as_ref(),
         ScanUse::ChangeWithoutXmin,
-        merge.only,
+        if target.is_view() { target.only } else { merge.only },
     )?;
+    if target.is_view() {
+        stored.scope = target_scope(binder, target, &merge.table, alias.as_ref())?;
+    }
     stored.rel.source = Some(target_id);
-    stored.rel = readable(binder, stored.rel, &target.table, false)?;
+    let policies = target.policies.as_ref();
+    let visible =
+        policies.map(|own| visible_rows(binder, own, &[PolicyCommand::Select])).transpose()?;
+    stored.rel = restricted(binder, stored.rel, visible.into_iter().chain(target.conditions()))?;
     let called = &stored.scope.tables[0].alias;
     if source.scope.tables.iter().any(|table| table.alias == *called) {
         return Err(SqlError::new(
@@ -251,7 +270,7 @@ fn merge_action(
             MergeAction::Nothing
         }
         AstAction::Delete => {
-            binder.need(Privileges::DELETE, target.oid(), None);
+            need_on_target(binder, Privileges::DELETE, target, &[]);
             MergeAction::Delete
         }
         AstAction::Update(list) => {
@@ -293,6 +312,12 @@ fn merge_query(
         rel = place_subqueries(binder, rel, &mut values, &same)?;
     }
     Ok((rel, at))
+}
+
+fn has_instead_triggers(view: &ViewDescriptor) -> bool {
+    [Command::Insert, Command::Update, Command::Delete]
+        .into_iter()
+        .any(|own| has_instead_trigger(view, own))
 }
 
 fn check_clauses(merge: &Merge) -> Result<()> {

@@ -79,6 +79,10 @@ impl Target {
         !self.views.is_empty()
     }
 
+    pub fn descriptors(&self) -> impl Iterator<Item = &ViewDescriptor> {
+        self.views.iter().map(|view| &*view.descriptor)
+    }
+
     /// Of the relation that the statement names, as are the next three.
     pub fn name(&self) -> &str {
         self.views.last().map_or(&self.table.name, |view| &view.descriptor.name)
