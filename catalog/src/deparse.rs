@@ -325,6 +325,9 @@ fn constraint_text(
                 if index.nulls_not_distinct { "UNIQUE NULLS NOT DISTINCT" } else { "UNIQUE" };
             key_text(word, table, index)
         }
+        ConstraintKind::Check(check) if check.is_not_null => {
+            format!("NOT NULL {}", quote_identifier(&table.column(*check.columns.first()?)?.name))
+        }
         ConstraintKind::Check(check) => {
             let condition = names.over_row(catalog, Some(table), &check.sql, pretty);
             format!("CHECK ({condition}){}", if check.no_inherit { " NO INHERIT" } else { "" })

@@ -348,6 +348,11 @@ impl BoundSql {
         let name = quoted_qualified(catalog, sequence);
         Self(format!("nextval({name}::regclass)"))
     }
+
+    /// The test that `column` is not NULL. Unlike IS NOT NULL, it ignores the fields of a composite value.
+    pub fn has_value(column: &str) -> Self {
+        Self(format!("(num_nulls({}) = 0)", quote_identifier(column)))
+    }
 }
 
 #[cfg(test)]

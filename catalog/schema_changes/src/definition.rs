@@ -146,6 +146,8 @@ pub struct NewCheck {
     pub not_valid: bool,
     pub no_inherit: bool,
     pub not_enforced: bool,
+    /// As [`CheckConstraint::is_not_null`](catalog::CheckConstraint::is_not_null).
+    pub is_not_null: bool,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -284,6 +284,9 @@ pub struct CheckConstraint {
     pub no_inherit: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub not_enforced: bool,
+    /// It stands for a NOT NULL constraint on its one column that is NOT VALID. Validation makes the column NOT NULL instead.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_not_null: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -542,6 +545,19 @@ impl TableDescriptor {
         };
         let chosen = || free_name(&self.name, &column.name, "not_null", is_taken);
         column.not_null.then(|| column.not_null_name.clone().unwrap_or_else(chosen))
+    }
+
+    /// The NOT NULL constraint of `column` that is NOT VALID, if it has one.
+    pub fn invalid_not_null(&self, column: ColumnId) -> Option<&ConstraintDescriptor> {
+        let mut checks = self.checks();
+        checks.find(|(_, own)| own.is_not_null && own.columns == [column]).map(|(own, _)| own)
+    }
+
+    /// The ordinal of the column that the constraint `name` is such a constraint of.
+    pub fn invalid_not_null_named(&self, name: &str) -> Option<usize> {
+        let (_, check) =
+            self.checks().find(|(own, check)| check.is_not_null && own.name == name)?;
+        self.ordinal(*check.columns.first()?)
     }
 
     /// The column whose NOT NULL constraint has this name.

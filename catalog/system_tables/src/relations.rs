@@ -270,10 +270,10 @@ fn pg_attribute(
         match relation {
             Relation::Table(stored) => rows.extend(stored.columns.iter().map(|c| {
                 let attribute = Attribute {
-                    not_null: c.not_null,
+                    not_null: c.not_null || stored.invalid_not_null(c.id).is_some(),
                     has_default: c.default.is_some() || c.generated.is_some(),
                     has_missing: c.missing.is_some(),
-                    identity: match c.identity {
+                    identity: match catalog.identity_of(stored, c, context.types.version) {
                         Some(identity) if identity.always => b'a',
                         Some(_) => b'd',
                         None => 0,

@@ -52,6 +52,8 @@ pub struct CatalogChange {
     pub(crate) is_recursing: bool,
     /// Nodes of the previous release may read the descriptors.
     pub(crate) has_older_nodes: bool,
+    /// The session's, which decides what the two versions of PostgreSQL disagree on.
+    pub(crate) version: datum::PgVersion,
     pub(crate) call_finder: Option<CallFinder>,
     /// For [`Rewrite::added`], with their tables.
     pub(crate) added_columns: Vec<(Oid, ColumnDescriptor)>,
@@ -147,6 +149,7 @@ impl CatalogChange {
             always_cascades: false,
             is_recursing: false,
             has_older_nodes: false,
+            version: datum::PgVersion::V15,
             call_finder: None,
             added_columns: Vec::new(),
             update: CatalogUpdate::default(),
@@ -156,6 +159,29 @@ impl CatalogChange {
     /// The catalog as changed so far.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
+    }
+
+    pub fn follow_version(&mut self, version: datum::PgVersion) {
+        self.version = version;
+    }
+
+    pub(crate) fn is_version_18(&self) -> bool {
+        self.version == datum::PgVersion::V18
+    }
+
+    /// Gate of what nodes of the previous release would misread. `what` is in the plural.
+    ///
+    /// # Errors
+    /// 55000 until the upgrade is complete.
+    pub(crate) fn require_upgraded(&self, what: &str) -> catalog::Result<()> {
+        if !self.has_older_nodes {
+            return Ok(());
+        }
+        let message = format!("{what} need cluster version {}", core_domain::record::FORMAT);
+        Err(sql_error::SqlError::new(
+            sql_error::sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            message,
+        ))
     }
 
     /// Stores nothing that the previous release would misread.

@@ -102,6 +102,7 @@ impl Copier<'_> {
                     not_valid,
                     no_inherit,
                     not_enforced: check.not_enforced,
+                    is_not_null: check.is_not_null,
                 };
                 let new = constraint::add_check(self.change, holder.oid, new)?;
                 self.check_definitions(holder.oid)?;

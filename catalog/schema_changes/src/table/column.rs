@@ -1,6 +1,6 @@
 //! ALTER TABLE on one column.
 
-use super::{inheritance, partition};
+use super::{inheritance, not_null, partition};
 use crate::dependency::{Object, column_readers};
 use crate::{
     AutoIncrement, CatalogChange, DropBehavior, NewColumn, Rewrite, SequenceOptions, Validation,
@@ -138,9 +138,10 @@ pub fn set_default(
 
 /// SET NOT NULL; existing rows are to be checked.
 pub fn set_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
-    let mut was = true;
+    let (mut was, name) = (true, not_null::take_invalid_not_null(change, table, column)?);
     let id = edit_column(change, table, column, |column, _| {
         was = column.not_null;
+        column.not_null_name = column.not_null_name.take().or(name);
         column.not_null = true;
         Ok(())
     })?;
@@ -172,6 +173,8 @@ pub fn drop_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Re
         requiring.map(|own| own.oid),
         format!("column \"{column}\" is marked NOT NULL in parent table"),
     )?;
+    not_null::refuse_dropping_inherited(change, &edited, column)?;
+    not_null::take_invalid_not_null(change, table, column)?;
     let primary = edited.indexes.iter().find(|index| index.is_declared_primary());
     if primary.is_some_and(|i| i.columns.iter().any(|c| c.column == id)) {
         let what = format!("column \"{column}\" is in a primary key");

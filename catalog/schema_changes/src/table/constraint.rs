@@ -100,13 +100,7 @@ pub fn add_unique(change: &mut CatalogChange, table: Oid, new: NewKeyConstraint)
 /// Filling the constraint's index also checks the existing rows.
 pub fn add_exclusion(change: &mut CatalogChange, table: Oid, new: NewExclusion) -> Result<Oid> {
     if change.table(table)?.is_partitioned() {
-        if new.temporal.is_some() {
-            return Err(SqlError::unsupported("WITHOUT OVERLAPS on a partitioned table"));
-        }
-        return Err(SqlError::new(
-            "0A000",
-            "exclusion constraints are not supported on partitioned tables",
-        ));
+        change.require_upgraded("exclusion constraints on partitioned tables")?;
     }
     let mut index = NewIndex { table, ..new.index };
     if new.temporal == Some(TemporalKey::Primary) {
@@ -126,7 +120,10 @@ pub fn add_exclusion(change: &mut CatalogChange, table: Oid, new: NewExclusion) 
         IndexDescriptor { exclusion: new.operators, temporal: new.temporal, ..index },
     )?;
     let kind = ConstraintKind::Exclusion { index };
-    attach_constraint(change, table, name, kind, true, new.deferrable, new.initially_deferred)
+    let oid =
+        attach_constraint(change, table, name, kind, true, new.deferrable, new.initially_deferred)?;
+    clones::index_partitions(change, index, PrimaryKeyPlacement::Beside)?;
+    Ok(oid)
 }
 
 /// ADD CONSTRAINT name PRIMARY KEY | UNIQUE USING INDEX: the index takes the name.
@@ -159,6 +156,10 @@ pub fn add_unique_using_index(
         false => ConstraintKind::Unique { index },
     };
     if primary {
+        let own = change.table(table)?;
+        for column in columns.iter().filter(|id| own.invalid_not_null(**id).is_some()) {
+            column::set_not_null(change, table, own.column(*column).map_or("", |own| &own.name))?;
+        }
         let mut edited = change.edit_table(table)?;
         expect_no_primary_key(&edited)?;
         for index_of in edited.indexes.iter_mut().filter(|i| i.oid == index) {
@@ -196,6 +197,7 @@ pub fn add_check(change: &mut CatalogChange, table: Oid, new: NewCheck) -> Resul
         columns,
         no_inherit: new.no_inherit,
         not_enforced: new.not_enforced,
+        is_not_null: new.is_not_null,
     };
     if let Some(inherited) = inheritance::declare_inherited_check(change, table, &name, &check)? {
         return Ok(inherited);
@@ -226,6 +228,9 @@ pub fn add_check(change: &mut CatalogChange, table: Oid, new: NewCheck) -> Resul
 /// VALIDATE CONSTRAINT: the constraint counts as valid and its rows are to be checked.
 pub fn validate_constraint(change: &mut CatalogChange, table: Oid, name: &str) -> Result<()> {
     let mut edited = change.edit_table(table)?;
+    if let Some(ordinal) = edited.invalid_not_null_named(name) {
+        return column::set_not_null(change, table, &edited.columns[ordinal].name);
+    }
     match edited.constraint_named(name) {
         Some(found) if !found.kind.is_enforced() => {
             return Err(SqlError::new("55000", "cannot validate NOT ENFORCED constraint"));

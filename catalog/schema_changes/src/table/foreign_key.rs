@@ -21,7 +21,7 @@ pub fn add_foreign_key(change: &mut CatalogChange, table: Oid, new: NewForeignKe
         }
         None => return Err(SqlError::no_relation(&new.referenced_table.to_string())),
     };
-    if holder.is_partitioned() && (change.is_only || new.not_valid) {
+    if holder.is_partitioned() && (change.is_only || new.not_valid && !change.is_version_18()) {
         let action = if change.is_only { "use ONLY for" } else { "add NOT VALID" };
         let what = format!(
             "cannot {action} foreign key on partitioned table \"{}\" referencing relation \"{}\"",

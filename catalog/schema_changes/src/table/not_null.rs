@@ -1,12 +1,16 @@
-//! The names of NOT NULL constraints.
+//! The names of NOT NULL constraints, and those that are NOT VALID.
 //!
 //! NOT NULL is a property of a column, not a [`ConstraintDescriptor`](catalog::ConstraintDescriptor). The column stores a
 //! name only if a statement or a parent gave one. Otherwise the name is `table_column_not_null`, from the present names of both.
 //! The previous release ignored these names, so another constraint may have the same name. That one is found first.
+//!
+//! Plans trust a column's NOT NULL, so one that is NOT VALID is a check with a mark, until it is validated.
 
 use super::{column, constraint, partition};
-use crate::CatalogChange;
-use catalog::{Oid, Result, TableDescriptor};
+use crate::{CatalogChange, NewCheck};
+use catalog::inheritance::Member;
+use catalog::naming::free_name;
+use catalog::{BoundSql, Oid, Result, TableDescriptor};
 use sql_error::{SqlError, sqlstate};
 
 /// The table constraint `[CONSTRAINT name] NOT NULL column`.
@@ -35,9 +39,89 @@ pub fn add_not_null(
     name_not_null(change, table, column, given, name)
 }
 
+/// The same with NOT VALID: it holds for the rows that are written from now on.
+///
+/// # Errors
+/// 42710 if the name is taken, 42703 if there is no such column.
+pub fn add_invalid_not_null(
+    change: &mut CatalogChange,
+    table: Oid,
+    column: &str,
+    name: Option<&str>,
+) -> Result<()> {
+    let own = change.table(table)?;
+    let (_, found) =
+        own.column_named(column).ok_or_else(|| SqlError::no_column(column, &own.name))?;
+    if found.not_null {
+        return add_not_null(change, table, column, name);
+    }
+    if own.invalid_not_null(found.id).is_some() {
+        return Ok(());
+    }
+    change.require_upgraded("NOT NULL constraints that are NOT VALID")?;
+    let is_taken = |name: &str| expect_free(&own, column, name).is_err();
+    let name =
+        name.map_or_else(|| free_name(&own.name, column, "not_null", is_taken), str::to_owned);
+    expect_free(&own, column, &name)?;
+    let (sql, columns) = (BoundSql::has_value(column), vec![column.to_owned()]);
+    let check = NewCheck {
+        name: Some(name),
+        sql,
+        columns,
+        not_valid: true,
+        is_not_null: true,
+        ..NewCheck::default()
+    };
+    constraint::add_check(change, table, check).map(drop)
+}
+
+/// Takes the NOT VALID constraint off `column` in `table` alone. Returns its name.
+pub(super) fn take_invalid_not_null(
+    change: &mut CatalogChange,
+    table: Oid,
+    column: &str,
+) -> Result<Option<String>> {
+    let mut edited = change.edit_table(table)?;
+    let found = edited.column_named(column).and_then(|(_, own)| edited.invalid_not_null(own.id));
+    let Some((oid, name)) = found.map(|own| (own.oid, own.name.clone())) else { return Ok(None) };
+    edited.constraints.retain(|own| own.oid != oid);
+    change.put_table(edited);
+    change.drop_comments(catalog::builtin::class::CONSTRAINT, oid, None);
+    Ok(Some(name))
+}
+
+/// # Errors
+/// 42P16 if `column` has its NOT NULL from a parent, which PostgreSQL 15 lets an inheritance child drop.
+pub(super) fn refuse_dropping_inherited(
+    change: &CatalogChange,
+    table: &TableDescriptor,
+    column: &str,
+) -> Result<()> {
+    let Some((_, own)) = table.column_named(column).filter(|_| !change.is_recursing) else {
+        return Ok(());
+    };
+    let name = match table.invalid_not_null(own.id) {
+        Some(check) => {
+            let is_inherited = check.parent.is_some()
+                || change.catalog.parents_with(table, Member::Check(&check.name)).next().is_some();
+            is_inherited.then(|| check.name.clone())
+        }
+        None => table
+            .not_null_name(own)
+            .filter(|_| change.is_version_18() && inherits_not_null(change, table, column)),
+    };
+    name.map_or(Ok(()), |name| Err(inherited(table, &name)))
+}
+
+fn inherited(table: &TableDescriptor, name: &str) -> SqlError {
+    let message =
+        format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", table.name);
+    SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message)
+}
+
 /// DROP CONSTRAINT. Returns whether `name` is that of a NOT NULL constraint.
 ///
-/// IF EXISTS finds only a name that was given. Migrations often add and drop a CHECK called `table_column_not_null`,
+/// At version 15, IF EXISTS finds only a name that was given. Migrations for it often add and drop a CHECK called `table_column_not_null`,
 /// and running such a migration twice must not make the column nullable.
 pub(super) fn drop_named_not_null(
     change: &mut CatalogChange,
@@ -46,14 +130,14 @@ pub(super) fn drop_named_not_null(
     if_exists: bool,
 ) -> Result<bool> {
     let own = change.table(table)?;
-    let found = own.not_null_named(name).filter(|it| !if_exists || it.not_null_name.is_some());
+    let found = own
+        .not_null_named(name)
+        .filter(|it| !if_exists || it.not_null_name.is_some() || change.is_version_18());
     let Some(column) = found.filter(|_| own.constraint_named(name).is_none()) else {
         return Ok(false);
     };
     if inherits_not_null(change, &own, &column.name) {
-        let message =
-            format!("cannot drop inherited constraint \"{name}\" of relation \"{}\"", own.name);
-        return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
+        return Err(inherited(&own, name));
     }
     column::drop_not_null(change, table, &column.name).map(|()| true)
 }

@@ -23,6 +23,19 @@ use std::sync::Arc;
 use syntax::schema::PartitionBound;
 
 impl Catalog {
+    /// The identity of `column`. From version 18 on, a partition has that of its parent.
+    pub fn identity_of(
+        &self,
+        table: &TableDescriptor,
+        column: &crate::ColumnDescriptor,
+        version: datum::PgVersion,
+    ) -> Option<crate::Identity> {
+        let is_shared = table.parent().is_some() && version == datum::PgVersion::V18;
+        let shared =
+            || self.ancestors(table.oid).find_map(|own| own.column_named(&column.name)?.1.identity);
+        column.identity.or_else(|| is_shared.then(shared)?)
+    }
+
     /// A table and the partitions at all levels below it, parents first.
     pub fn partition_tree(&self, table: Oid) -> Vec<&Arc<TableDescriptor>> {
         let mut all: Vec<_> = self.table(table).into_iter().collect();

@@ -121,6 +121,7 @@ pub fn constraint_row(
             Some(TemporalKey::Unique) => (b'u', *index, None),
             None => (b'x', *index, None),
         },
+        ConstraintKind::Check(check) if check.is_not_null => (b'n', 0, None),
         ConstraintKind::Check(check) => (b'c', 0, Some(check.sql.as_str())),
         ConstraintKind::ForeignKey(key) => (b'f', key.referenced_index, None),
     };

@@ -217,6 +217,7 @@ fn constraints() -> Vec<ConstraintDescriptor> {
             columns: vec![ColumnId(1)],
             no_inherit: false,
             not_enforced: false,
+            is_not_null: false,
         }),
         foreign_key(NoAction, Restrict, ForeignKeyMatch::Simple),
         foreign_key(Cascade, SetNull, ForeignKeyMatch::Full),

@@ -263,12 +263,10 @@ fn alter_table_action(
             let auto = AutoIncrement::Identity { always: *always, options };
             AlterTable::AddIdentity { column: column.name.clone(), auto }
         }
-        A::SetIdentityAlways { column, always } => {
-            AlterTable::SetIdentityAlways { column: column.name.clone(), always: *always }
-        }
-        A::AlterIdentity { column, options } => AlterTable::AlterIdentity {
+        A::AlterIdentity { column, always, options } => AlterTable::AlterIdentity {
             column: column.name.clone(),
-            change: sequence_change(binder, options)?,
+            always: *always,
+            change: (!options.is_empty()).then(|| sequence_change(binder, options)).transpose()?,
         },
         A::DropIdentity { column, if_exists } => {
             AlterTable::DropIdentity { column: column.name.clone(), if_exists: *if_exists }

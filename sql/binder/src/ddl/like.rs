@@ -80,6 +80,11 @@ pub(super) fn copy_like(
     };
     for constraint in &source.constraints {
         match &constraint.kind {
+            ConstraintKind::Check(check) if check.is_not_null => {
+                let name = Some(constraint.name.clone());
+                new.not_nulls
+                    .extend(column_names(&check.columns).pop().map(|column| (column, name)));
+            }
             ConstraintKind::Check(check) if has("constraints") => new.checks.push(NewCheck {
                 name: Some(constraint.name.clone()),
                 sql: check.sql.clone(),
@@ -87,6 +92,7 @@ pub(super) fn copy_like(
                 not_valid: false,
                 no_inherit: check.no_inherit,
                 not_enforced: check.not_enforced,
+                is_not_null: false,
             }),
             ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index }
                 if has("indexes") =>

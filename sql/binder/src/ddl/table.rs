@@ -174,7 +174,7 @@ fn add_constraint(
         NewConstraint::Unique(key) => table.uniques.push(key),
         NewConstraint::Exclusion(exclusion) => table.exclusions.push(exclusion),
         NewConstraint::Check(check) => table.checks.push(check),
-        NewConstraint::NotNull { column, name } => table.not_nulls.push((column, name)),
+        NewConstraint::NotNull { column, name, .. } => table.not_nulls.push((column, name)),
         NewConstraint::ForeignKey(key) => table.foreign_keys.push(key),
         NewConstraint::UsingIndex { .. } => {
             let message = "cannot use an existing index in CREATE TABLE";
@@ -401,9 +401,11 @@ pub(super) fn new_constraint(
     };
     let not_enforced = clause.enforced == Some(false);
     Ok(match &clause.kind {
-        ConstraintClauseKind::NotNull(column) => {
-            NewConstraint::NotNull { column: column.name.clone(), name }
-        }
+        ConstraintClauseKind::NotNull(column) => NewConstraint::NotNull {
+            column: column.name.clone(),
+            name,
+            not_valid: clause.not_valid,
+        },
         ConstraintClauseKind::TemporalKey { columns, include, primary } => {
             check_key_columns(binder, columns, row)?;
             NewConstraint::Exclusion(temporal_key(key(columns, include, false), *primary, row)?)
@@ -433,6 +435,7 @@ pub(super) fn new_constraint(
                 not_valid,
                 no_inherit,
                 not_enforced,
+                is_not_null: false,
             })
         }
         ConstraintClauseKind::ForeignKey {

@@ -148,7 +148,7 @@ fn copy_field(
     options: &CopyOptions,
 ) -> Result<CopyField> {
     let column = &table.columns[ordinal];
-    let has_default = column.identity.is_some()
+    let has_default = crate::query::write::identity_of(binder, table, column).is_some()
         || column.default.is_some()
         || domain_default(binder, &column.ty).is_some();
     let mut field = CopyField { default: None, domain_check: None };

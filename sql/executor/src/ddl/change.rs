@@ -508,11 +508,18 @@ fn alter_table(
         AlterTable::AddIdentity { column, auto } => {
             column::add_identity(change, table, column, auto.clone())?;
         }
-        AlterTable::SetIdentityAlways { column, always } => {
-            column::set_identity_always(change, table, column, *always)?;
-        }
-        AlterTable::AlterIdentity { column, change: alter } => {
-            alter_sequence(column::identity_sequence(change, table, column)?, alter, change, more)?
+        AlterTable::AlterIdentity { column, always, change: alter } => {
+            if let Some(always) = always {
+                column::set_identity_always(change, table, column, *always)?;
+            }
+            if let Some(alter) = alter {
+                alter_sequence(
+                    column::identity_sequence(change, table, column)?,
+                    alter,
+                    change,
+                    more,
+                )?;
+            }
         }
         AlterTable::DropIdentity { column, if_exists } => {
             column::drop_identity(change, table, column, *if_exists)?;
@@ -580,7 +587,10 @@ fn add_constraint(
         NewConstraint::Exclusion(exclusion) => {
             constraint::add_exclusion(change, table, exclusion.clone())?;
         }
-        NewConstraint::NotNull { column, name } => {
+        NewConstraint::NotNull { column, name, not_valid: true } => {
+            not_null::add_invalid_not_null(change, table, column, name.as_deref())?;
+        }
+        NewConstraint::NotNull { column, name, not_valid: false } => {
             not_null::add_not_null(change, table, column, name.as_deref())?;
         }
         NewConstraint::Check(check) => {

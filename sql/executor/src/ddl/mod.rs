@@ -231,6 +231,7 @@ fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
     let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
     let mut change = CatalogChange::new(&catalog, ctx.database, owner, &ctx.schemas);
     change.find_calls_with(binder::objects_used);
+    change.follow_version(ctx.types.version);
     if !ctx.host.has_feature(Feature::LateSql) {
         change.suit_older_nodes();
     }

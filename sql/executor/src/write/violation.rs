@@ -68,6 +68,9 @@ pub(super) fn not_null(
 }
 
 pub(super) fn check(code: &TableCode, name: &str, row: &[Datum], types: &TypeContext) -> SqlError {
+    if let Some(ordinal) = code.table.invalid_not_null_named(name) {
+        return not_null(code, ordinal, row, types);
+    }
     SqlError::new(
         "23514",
         format!(

@@ -388,14 +388,12 @@ pub enum AlterTable {
         column: String,
         auto: AutoIncrement,
     },
-    SetIdentityAlways {
-        column: String,
-        always: bool,
-    },
-    /// Changes the sequence of an identity column.
     AlterIdentity {
         column: String,
-        change: AlterSequence,
+        /// SET GENERATED.
+        always: Option<bool>,
+        /// RESTART and the options of its sequence.
+        change: Option<AlterSequence>,
     },
     DropIdentity {
         column: String,
@@ -474,6 +472,7 @@ pub enum NewConstraint {
     NotNull {
         column: String,
         name: Option<String>,
+        not_valid: bool,
     },
     Exclusion(NewExclusion),
     ForeignKey(NewForeignKey),

@@ -93,8 +93,10 @@ impl Authority {
     /// For a plan that holds `tables` to write them.
     pub fn writing(mut self, tables: &[(Oid, TableLockMode)], catalog: &Catalog) -> Self {
         let written = tables.iter().filter(|(_, mode)| *mode == TableLockMode::RowExclusive);
-        let columns =
-            written.filter_map(|(table, _)| catalog.table(*table)).flat_map(|table| &table.columns);
+        let written = written.filter_map(|(table, _)| catalog.table(*table));
+        // A partition shares the identities of its ancestors.
+        let owners = written.flat_map(|table| catalog.ancestors(table.oid).chain([table]));
+        let columns = owners.flat_map(|table| &table.columns);
         self.identity_sequences =
             columns.filter_map(|column| Some(column.identity?.sequence)).collect();
         self

@@ -202,12 +202,10 @@ pub enum AlterTableAction {
         always: bool,
         options: Vec<SequenceOption>,
     },
-    SetIdentityAlways {
-        column: Ident,
-        always: bool,
-    },
     AlterIdentity {
         column: Ident,
+        /// SET GENERATED.
+        always: Option<bool>,
         options: Vec<SequenceOption>,
     },
     DropIdentity {

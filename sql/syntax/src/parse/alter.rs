@@ -259,13 +259,6 @@ impl Parser<'_> {
             let options = self.parenthesised_sequence_options()?;
             return Ok(A::AddIdentity { column, always, options });
         }
-        if self.accept_words(&["set", "generated"]) {
-            let always = self.accept_word("always");
-            if !always {
-                self.expect_words(&["by", "default"])?;
-            }
-            return Ok(A::SetIdentityAlways { column, always });
-        }
         if self.accept_words(&["set", "statistics"]) {
             if !self.accept_word("default") {
                 self.integer()?;
@@ -286,19 +279,27 @@ impl Parser<'_> {
             }
             return column_options(column, options);
         }
-        let mut options = Vec::new();
+        let (mut options, mut always) = (Vec::new(), None);
         let at_option = |p: &Self| {
             p.at_word("set")
                 && ["increment", "start", "minvalue", "maxvalue", "cache", "cycle", "no"]
                     .iter()
                     .any(|word| p.word_at(1, word))
         };
-        while self.at_word("restart") || at_option(self) {
-            self.accept_word("set");
-            options.extend(self.sequence_options()?);
+        loop {
+            if self.accept_words(&["set", "generated"]) {
+                if !*always.insert(self.accept_word("always")) {
+                    self.expect_words(&["by", "default"])?;
+                }
+            } else if self.at_word("restart") || at_option(self) {
+                self.accept_word("set");
+                options.extend(self.sequence_options()?);
+            } else {
+                break;
+            }
         }
-        if !options.is_empty() {
-            return Ok(A::AlterIdentity { column, options });
+        if always.is_some() || !options.is_empty() {
+            return Ok(A::AlterIdentity { column, always, options });
         }
         self.accept_words(&["set", "data"]);
         self.expect_word("type")?;

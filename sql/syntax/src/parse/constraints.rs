@@ -361,7 +361,9 @@ fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
         }
         C::Check(_) | C::NotNull(_) if clause.deferrable => "DEFERRABLE",
         C::Check(_) => return Ok(()),
-        _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. }) => "NOT VALID",
+        _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. } | C::NotNull(_)) => {
+            "NOT VALID"
+        }
         _ if clause.no_inherit => "NO INHERIT",
         _ => return Ok(()),
     };

@@ -86,6 +86,32 @@ pub(super) fn check_table(
     parent.columns.iter().try_for_each(|column| check_column(column, table))
 }
 
+/// A partition computes no column that its parent does not, and takes its identities from the parent.
+pub(super) fn check_own_generation(
+    parent: &TableDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
+    for column in &table.columns {
+        let name = &column.name;
+        if column.identity.is_some() {
+            let message = format!(
+                "table \"{}\" being attached contains an identity column \"{name}\"",
+                table.name
+            );
+            return Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .with_detail("The new partition may not contain an identity column."));
+        }
+        if column.generated.is_some()
+            && parent.column_named(name).is_some_and(|(_, own)| own.generated.is_none())
+        {
+            let message =
+                format!("column \"{name}\" in child table must not be a generated column");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()> {
     let name = &wanted.name;
     let differs =
@@ -115,7 +141,12 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
 
 /// An existing table must already have its parent's checks.
 pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> Result<()> {
-    for (constraint, wanted) in parent.checks().filter(|(_, own)| !own.no_inherit) {
+    let is_met = |check: &catalog::CheckConstraint| {
+        let column =
+            check.columns.first().and_then(|id| table.column_named(&parent.column(*id)?.name));
+        check.is_not_null && column.is_some_and(|(_, own)| own.not_null)
+    };
+    for (constraint, wanted) in parent.checks().filter(|(_, own)| !own.no_inherit && !is_met(own)) {
         let (name, child) = (&constraint.name, &table.name);
         let message = match table.checks().find(|(own, _)| own.name == *name) {
             Some((_, own)) if own.sql == wanted.sql && own.no_inherit => {

@@ -7,7 +7,7 @@ use crate::table::{self, constraint};
 use crate::{CatalogChange, PrimaryKeyPlacement, Validation, describe};
 use catalog::naming::{free_name, joined};
 use catalog::partition::KeySource;
-use catalog::table::ROWS_INDEX;
+use catalog::table::{ExclusionOperator, ROWS_INDEX};
 use catalog::{
     ConstraintDescriptor, ConstraintKind, IndexDescriptor, Oid, Result, TableDescriptor,
 };
@@ -98,13 +98,18 @@ pub(super) fn clone_index(
     let keys = table.index_keys(&clone).into_iter().map(|(name, _)| name);
     let included = clone.include.iter().filter_map(|id| Some(table.column(*id)?.name.as_str()));
     let (parts, label) = match constraint {
-        _ if clone.primary => (String::new(), "pkey"),
+        _ if clone.is_declared_primary() => (String::new(), "pkey"),
+        Some(_) if !clone.exclusion.is_empty() && clone.temporal.is_none() => {
+            (joined(keys.chain(included)), "excl")
+        }
         Some(_) => (joined(keys.chain(included)), "key"),
         None => (joined(keys.chain(included)), "idx"),
     };
     let name = table::free_relation_name(change, table.schema, &table.name, &parts, label);
-    if clone.primary {
+    if clone.is_declared_primary() {
         constraint::expect_no_primary_key(&table)?;
+    }
+    if clone.primary {
         clone.id = ROWS_INDEX;
         if placement != PrimaryKeyPlacement::Empty {
             change.rewrite(&mut table)?;
@@ -115,6 +120,7 @@ pub(super) fn clone_index(
         table::attach_index(change, partition, IndexDescriptor { name: name.clone(), ..clone })?;
     if let Some(own) = constraint {
         let kind = match wanted.primary {
+            _ if !wanted.exclusion.is_empty() => ConstraintKind::Exclusion { index },
             true => ConstraintKind::PrimaryKey { index },
             false => ConstraintKind::Unique { index },
         };
@@ -298,8 +304,13 @@ fn is_equivalent(
 
 /// Each partition enforces a unique index alone, so equal keys must belong to the same partition.
 fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<()> {
-    let kind = if index.primary { "PRIMARY KEY" } else { "UNIQUE" };
-    for part in table.partition_key_parts().iter().filter(|_| index.unique) {
+    let is_exclusion = !index.exclusion.is_empty();
+    let kind = match index.is_declared_primary() {
+        true => "PRIMARY KEY",
+        false if is_exclusion && index.temporal.is_none() => "EXCLUDE",
+        false => "UNIQUE",
+    };
+    for part in table.partition_key_parts().iter().filter(|_| index.unique || is_exclusion) {
         let KeySource::Column(id) = part.source else {
             let message = format!("unsupported {kind} constraint with partition key definition");
             let detail = format!(
@@ -315,6 +326,18 @@ fn check_covers_key(table: &TableDescriptor, index: &IndexDescriptor) -> Result<
                 "{kind} constraint on table \"{name}\" lacks column \"{column}\" which is part of the partition key."
             );
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
+        }
+        let operators =
+            index.columns.iter().zip(&index.exclusion).filter(|(key, _)| key.column == id);
+        let operators = Vec::from_iter(operators.map(|(_, operator)| *operator));
+        if let Some(operator) =
+            operators.first().filter(|_| !operators.contains(&ExclusionOperator::Equal))
+        {
+            let (column, operator) = (table.column(id).map_or("", |own| &own.name), operator.sql());
+            let message = format!(
+                "cannot match partition key to index on column \"{column}\" using non-equal operator \"{operator}\""
+            );
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
     }
     Ok(())

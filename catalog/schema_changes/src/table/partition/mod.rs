@@ -139,6 +139,9 @@ pub(super) fn link_partition(
     let (above, mut edited) = (change.table(parent)?, change.edit_table(table)?);
     checks::expect_partitioned(&above)?;
     checks::check_table(&change.catalog, &above, &edited)?;
+    if change.is_version_18() {
+        checks::check_own_generation(&above, &edited)?;
+    }
     checks::check_bound(&change.catalog, &above, &edited.name, &bound)?;
     if placement != PrimaryKeyPlacement::Empty {
         checks::check_constraints(&above, &edited)?;

@@ -234,11 +234,12 @@ fn new_row(binder: &mut Binder<'_>, new: &NewRow<'_>, values: Vec<Given<'_>>) ->
             let message = format!("multiple assignments to same column \"{}\"", column.name);
             return Err(SqlError::syntax(message));
         }
-        let is_overridden = new.overriding == Some(Overriding::User) && column.identity.is_some();
+        let identity = super::identity_of(binder, table, column);
+        let is_overridden = new.overriding == Some(Overriding::User) && identity.is_some();
         row[ordinal] = Some(if is_overridden || given.is_default() && path.is_empty() {
             default_or_generated(binder, table, ordinal)?
         } else {
-            check_generated(column, new.overriding)?;
+            check_generated(column, identity.is_some_and(|own| own.always), new.overriding)?;
             let old = || old.unwrap_or_else(|| Expr::null(column.ty.clone()));
             assigned_value(binder, column, path, old, given)?
         });
@@ -361,13 +362,17 @@ fn rows_as_query(binder: &mut Binder<'_>, mut rows: Vec<Vec<Expr>>) -> Result<In
     Ok(InsertSource::Query { rel, plans: Plans::default(), project })
 }
 
-fn check_generated(column: &ColumnDescriptor, overriding: Option<Overriding>) -> Result<()> {
+/// `always`: it is an identity column that is GENERATED ALWAYS.
+fn check_generated(
+    column: &ColumnDescriptor,
+    always: bool,
+    overriding: Option<Overriding>,
+) -> Result<()> {
     let message = || format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
     if column.generated.is_some() {
         return Err(SqlError::new("428C9", message())
             .with_detail(format!("Column \"{}\" is a generated column.", column.name)));
     }
-    let always = column.identity.as_ref().is_some_and(|i| i.always);
     if always && overriding.is_none() {
         return Err(SqlError::new("428C9", message())
             .with_detail(format!(

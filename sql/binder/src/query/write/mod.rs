@@ -164,9 +164,17 @@ pub(crate) fn default_expr(
     Ok(expr)
 }
 
+pub(crate) fn identity_of(
+    binder: &Binder<'_>,
+    table: &TableDescriptor,
+    column: &catalog::ColumnDescriptor,
+) -> Option<catalog::Identity> {
+    binder.context.catalog.identity_of(table, column, binder.context.types.version)
+}
+
 fn bind_default(binder: &mut Binder<'_>, table: &TableDescriptor, ordinal: usize) -> Result<Expr> {
     let column = &table.columns[ordinal];
-    if let Some(identity) = &column.identity {
+    if let Some(identity) = identity_of(binder, table, column) {
         let sequence = Expr::Const(
             datum::Datum::Oid(identity.sequence),
             datum::ColumnType::plain(datum::SqlType::Regclass),

@@ -389,7 +389,7 @@ pub(super) fn bind_assignments(
             let value = if given.is_default() && is_whole {
                 default_expr(binder, &target.table, ordinal)?
             } else {
-                check_assignable(binder, column, &written.name)?;
+                check_assignable(binder, &target.table, column, &written.name)?;
                 let old =
                     || earlier.unwrap_or_else(|| Expr::column(start + ordinal, column.ty.clone()));
                 assigned_value(binder, column, &written.path, old, given)?
@@ -422,8 +422,14 @@ fn given_values<'s>(binder: &mut Binder<'_>, assignment: &'s Assignment) -> Resu
     }
 }
 
-fn check_assignable(binder: &Binder<'_>, column: &ColumnDescriptor, name: &Ident) -> Result<()> {
-    let kind = if column.identity.as_ref().is_some_and(|identity| identity.always) {
+fn check_assignable(
+    binder: &Binder<'_>,
+    table: &TableDescriptor,
+    column: &ColumnDescriptor,
+    name: &Ident,
+) -> Result<()> {
+    let kind = if super::identity_of(binder, table, column).is_some_and(|identity| identity.always)
+    {
         "an identity column defined as GENERATED ALWAYS"
     } else if column.generated.is_some() {
         "a generated column"
