@@ -7,13 +7,19 @@ use crate::builtin::{
 };
 use crate::snapshot::role_graph;
 use crate::{
-    Catalog, DatabaseDescriptor, FIRST_NORMAL_OID, RoleDescriptor, SchemaDescriptor, persistence,
+    Catalog, DatabaseDescriptor, FIRST_NORMAL_OID, FunctionResults, RoleDescriptor,
+    SchemaDescriptor, persistence,
 };
 use core_domain::{Key, Value};
 use std::sync::Arc;
 
 /// The catalog of a new cluster.
 pub fn catalog() -> Catalog {
+    catalog_with(FunctionResults::Corrected)
+}
+
+/// The same for a cluster that may be founded by nodes of the previous release, too.
+pub fn catalog_with(results: FunctionResults) -> Catalog {
     let role = RoleDescriptor {
         oid: BOOTSTRAP_ROLE,
         superuser: true,
@@ -35,6 +41,7 @@ pub fn catalog() -> Catalog {
         locale: None,
         publications: Vec::new(),
         change_log: None,
+        results,
     };
     let databases = [
         database(SHANGHAI_DATABASE, "shanghai", false, true),
@@ -57,6 +64,6 @@ pub fn catalog() -> Catalog {
 }
 
 /// What to write under `/system/catalog` when a scan of it finds nothing.
-pub fn writes() -> Vec<(Key, Value)> {
-    persistence::snapshot(&catalog())
+pub fn writes(catalog: &Catalog) -> Vec<(Key, Value)> {
+    persistence::snapshot(catalog)
 }

@@ -74,7 +74,8 @@ pub use conflict::Resolution;
 pub use descriptor::acl::{self, Privileges, Securable};
 pub use descriptor::bound_sql::{BoundSql, RoutineBody};
 pub use descriptor::database::{
-    self, CommentKey, DatabaseDescriptor, RoleDescriptor, RoleMembership, SchemaDescriptor,
+    self, CommentKey, DatabaseDescriptor, FunctionResults, RoleDescriptor, RoleMembership,
+    SchemaDescriptor,
 };
 pub use descriptor::index_method::{self, IndexKind};
 pub use descriptor::object_key::ObjectKey;

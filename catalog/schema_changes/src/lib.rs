@@ -38,6 +38,7 @@ mod definition;
 mod dependency;
 mod describe;
 pub mod extension;
+pub mod function_results;
 pub mod grant;
 pub mod namespace;
 pub mod policy;

@@ -23,6 +23,10 @@ pub fn create_database(change: &mut CatalogChange, name: &str, owner: Oid) -> Re
         locale: None,
         publications: Vec::new(),
         change_log: None,
+        results: match change.has_older_nodes {
+            true => catalog::FunctionResults::Released,
+            false => catalog::FunctionResults::Corrected,
+        },
     });
     change.put_schema(SchemaDescriptor {
         oid: schema,

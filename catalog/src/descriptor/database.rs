@@ -28,6 +28,30 @@ pub struct DatabaseDescriptor {
     /// Where transactions log their changes of published tables. It exists only while the database has a replication slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_log: Option<core_domain::TableId>,
+    #[serde(default, skip_serializing_if = "FunctionResults::are_released")]
+    pub results: FunctionResults,
+}
+
+/// Which immutable functions still give the results of release 0.3, on which stored data may depend.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FunctionResults {
+    /// All. It is so until the cluster is upgraded, and for as long as a key of the database may hold such a result.
+    #[default]
+    Released,
+    /// Only `hashtext`, whose results applications store themselves.
+    ReleasedHashes,
+    /// None.
+    Corrected,
+}
+
+impl FunctionResults {
+    pub fn are_released(&self) -> bool {
+        *self == Self::Released
+    }
+
+    pub fn has_released_hashes(self) -> bool {
+        self != Self::Corrected
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -21,7 +21,8 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn new() -> Self {
-        let disk: BTreeMap<Key, Value> = bootstrap::writes().into_iter().collect();
+        let disk: BTreeMap<Key, Value> =
+            bootstrap::writes(&bootstrap::catalog()).into_iter().collect();
         let catalog = Catalog::load(disk.clone()).expect("bootstrap loads");
         Self { catalog: Arc::new(catalog.expect("bootstrap is not empty")), disk }
     }

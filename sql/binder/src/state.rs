@@ -80,8 +80,14 @@ pub(crate) const STEP_UNITS: usize = 8 * ::expr::work::STEP;
 const VIEW_DEPTH_MAX: usize = 100;
 
 impl<'a> Binder<'a> {
-    pub(crate) fn new(facts: &'a BindFacts<'a>, text: &'a str, resolver: Resolver<'a>) -> Self {
+    pub(crate) fn new(facts: &'a BindFacts<'a>, text: &'a str, mut resolver: Resolver<'a>) -> Self {
         let context = facts.context;
+        if let Some(database) = context.catalog.database(context.database) {
+            resolver.released = expr::ReleasedResults {
+                of_hashes: database.results.has_released_hashes(),
+                of_others: database.results.are_released(),
+            };
+        }
         Self {
             context,
             facts,

@@ -70,8 +70,8 @@ pub use ctype::Ctype;
 pub use error::{EvalResult, Result, wrong_arguments};
 pub use evaluate::stack_arrays;
 pub use resolve::{
-    AggregateCall, CallOptions, ParamModifier, ParamTypes, ResolvedCall, Resolver, SetCall,
-    WindowCall,
+    AggregateCall, CallOptions, ParamModifier, ParamTypes, ReleasedResults, ResolvedCall, Resolver,
+    SetCall, WindowCall,
 };
 pub use series::Integers;
 pub use session_facts::{NoSession, ReplicationCall, SessionFacts};

@@ -61,6 +61,7 @@ impl BoundRoutine {
             ty: self.result.clone(),
             result_shape: (!self.columns.is_empty()).then(|| Arc::new(shape)),
             variadic_array: false,
+            gives_released_result: false,
             columns: match self.result.ty {
                 SqlType::Record => self.columns.clone(),
                 _ => vec![(self.name.clone(), self.result.clone())],

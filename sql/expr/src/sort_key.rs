@@ -35,6 +35,7 @@ impl Expr {
             routine: None,
             steps: None,
             variadic_array: false,
+            gives_released_result: false,
             columns: Vec::new(),
         };
         Self::Call { func: Arc::new(func), args: vec![self], position: Position(None) }

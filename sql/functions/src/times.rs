@@ -118,7 +118,9 @@ fn field(args: &[Datum], call: &Invocation<'_>) -> Result<Option<Numeric>> {
         }
         Datum::Time(t) => datetime::extract_time(name, *t)?,
         Datum::Timetz { micros, offset } => datetime::extract_timetz(name, *micros, *offset)?,
-        Datum::Interval(i) => datetime::extract_interval(name, *i)?,
+        Datum::Interval(i) => {
+            datetime::extract_interval(name, *i, !call.bound.gives_released_result)?
+        }
         _ => return mismatch(args),
     })
 }

@@ -79,6 +79,13 @@ impl PrivateCatalog {
         {
             return Err(concurrent_change());
         }
+        // A new index would hold the results of functions from before the switch.
+        let has_switched = |own: &Arc<catalog::DatabaseDescriptor>| {
+            newer.database(own.oid).is_some_and(|theirs| theirs.results != own.results)
+        };
+        if self.committed.databases().any(has_switched) {
+            return Err(concurrent_change());
+        }
         let mut merged = Vec::with_capacity(records.len());
         for (object, value) in records {
             let is_own = object.value(&self.committed) != object.value(&self.own);

@@ -279,6 +279,9 @@ pub fn restore(
             Copier::new(change, source, are_privileges_enforced).database(database, tables)
         }
         Selection::Tables { .. } | Selection::Schema { .. } => {
+            tables.iter().try_for_each(|own| {
+                crate::function_results::check_copy(change, source.catalog, own)
+            })?;
             Copier::new(change, source, are_privileges_enforced).tables(source, tables)
         }
     }?;

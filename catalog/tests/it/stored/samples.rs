@@ -23,6 +23,7 @@ pub fn database() -> DatabaseDescriptor {
         locale: None,
         publications: Vec::new(),
         change_log: None,
+        results: catalog::FunctionResults::Released,
     }
 }
 

@@ -209,7 +209,12 @@ pub fn extract_timetz(name: &str, micros: i64, offset: i32) -> Result<Option<Num
         .ok_or_else(|| Field::not_supported(&name.to_ascii_lowercase(), &SqlType::Timetz))
 }
 
-pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric>> {
+/// `has_signed_quarters`: those of a negative interval run from -1 to -4, as since PostgreSQL 17.
+pub fn extract_interval(
+    name: &str,
+    interval: Interval,
+    has_signed_quarters: bool,
+) -> Result<Option<Numeric>> {
     let field = Field::parse(name, &SqlType::Interval)?;
     let years = i64::from(interval.months / 12);
     let months = i64::from(interval.months % 12);
@@ -223,6 +228,7 @@ pub fn extract_interval(name: &str, interval: Interval) -> Result<Option<Numeric
         Field::Day => whole(interval.days),
         Field::Week => whole(interval.days / 7),
         Field::Month => whole(months),
+        Field::Quarter if has_signed_quarters && interval.months < 0 => whole(months / 3 - 1),
         Field::Quarter => whole(months / 3 + 1),
         Field::Year => whole(years),
         Field::Decade => whole(years / 10),
@@ -323,7 +329,10 @@ mod tests {
         assert_eq!(get("isodow"), "5");
         assert_eq!(get("doy"), "47");
         let day = parse_interval("1 day", -1).unwrap();
-        assert_eq!(extract_interval("epoch", day).unwrap().unwrap().to_string(), "86400.000000");
+        assert_eq!(
+            extract_interval("epoch", day, true).unwrap().unwrap().to_string(),
+            "86400.000000"
+        );
         assert_eq!(
             extract_timestamp("foo", ts).unwrap_err().message,
             "unit \"foo\" not recognized for type timestamp without time zone"

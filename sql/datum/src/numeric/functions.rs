@@ -117,8 +117,20 @@ impl Numeric {
         }
     }
 
-    /// `base ^ exponent`.
+    /// `base ^ exponent`, with at least 16 significant digits.
     pub fn pow(&self, exponent: &Numeric) -> Result<Numeric> {
+        self.pow_to(exponent, |weight| {
+            clamp_scale(SIGNIFICANT_DIGITS_MIN.saturating_sub(weight as i64), &[self, exponent])
+        })
+    }
+
+    /// As PostgreSQL 15 has it: an integer exponent gives sixteen digits after the point, however large or small the result.
+    pub fn pow_with_fixed_scale(&self, exponent: &Numeric) -> Result<Numeric> {
+        self.pow_to(exponent, |_| clamp_scale(SIGNIFICANT_DIGITS_MIN, &[self]))
+    }
+
+    /// `scale_of` gives the scale of an integer power from its decimal logarithm.
+    fn pow_to(&self, exponent: &Numeric, scale_of: impl Fn(f64) -> u32) -> Result<Numeric> {
         if !self.is_finite() || !exponent.is_finite() {
             return self.pow_non_finite(exponent);
         }
@@ -130,7 +142,7 @@ impl Numeric {
             ));
         }
         if let Some(n) = integer.and_then(|n| i32::try_from(n).ok()) {
-            return self.powi(n);
+            return self.powi(n, scale_of);
         }
         let whole = exponent.trunc(0) == *exponent;
         if self.is_negative() && !whole {
@@ -167,7 +179,7 @@ impl Numeric {
         Ok(if self.is_negative() && odd { result.neg() } else { result })
     }
 
-    fn powi(&self, n: i32) -> Result<Numeric> {
+    fn powi(&self, n: i32, scale_of: impl Fn(f64) -> u32) -> Result<Numeric> {
         let weight = match leading_digits(self) {
             Some((e, digits)) => {
                 let head: f64 =
@@ -179,8 +191,7 @@ impl Numeric {
         if weight > (WEIGHT_DIGITS_MAX + 4) as f64 {
             return Err(overflow());
         }
-        // Sixteen digits after the point, however large the result.
-        let scale = clamp_scale(SIGNIFICANT_DIGITS_MIN, &[self]);
+        let scale = scale_of(weight);
         if weight + 1.0 < -f64::from(scale) {
             return Ok(Numeric::new(0, scale));
         }

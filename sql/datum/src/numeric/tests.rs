@@ -73,7 +73,7 @@ fn roots_logarithms_and_powers() {
     assert_eq!(n("2").pow(&n("-2")).unwrap().to_string(), "0.2500000000000000");
     assert_eq!(n("2").pow(&n("0.5")).unwrap().to_string(), "1.4142135623730950");
     assert_eq!(
-        n("2").pow(&n("100")).unwrap().to_string(),
+        n("2").pow_with_fixed_scale(&n("100")).unwrap().to_string(),
         "1267650600228229401496703205376.0000000000000000"
     );
     assert_eq!(n("1.0001").pow(&n("10000")).unwrap().to_string(), "2.7181459268252249");

@@ -40,6 +40,7 @@ impl Resolver<'_> {
             ty: ty.clone().into(),
             result_shape: None,
             variadic_array: is_variadic,
+            gives_released_result: false,
             columns: Vec::new(),
             routine: None,
             steps: None,

@@ -140,6 +140,7 @@ impl Resolver<'_> {
             order: None,
             ty: ColumnType::plain(ty),
             variadic_array: options.variadic && def.variadic,
+            gives_released_result: self.released.covers(def),
             columns,
         });
         let not_ordered_set = || {

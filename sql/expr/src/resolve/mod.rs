@@ -47,6 +47,7 @@ pub struct Resolver<'a> {
     /// For parsing literals (time zone, date style, `'now'`) and `regclass` names.
     pub ctx: &'a EvalContext<'a>,
     pub params: &'a ParamTypes,
+    pub released: ReleasedResults,
     /// Set when a literal's value depends on the session (zone, `'now'`, search path): such a plan must not be shared.
     session_dependent: Cell<bool>,
     /// Such dates and times by their position, as every session reads them.
@@ -57,6 +58,23 @@ pub struct Resolver<'a> {
     grown: Rc<Cell<usize>>,
 }
 
+/// Which functions give the results of release 0.3 instead of PostgreSQL's.
+#[derive(Clone, Copy, Default)]
+pub struct ReleasedResults {
+    pub of_hashes: bool,
+    pub of_others: bool,
+}
+
+impl ReleasedResults {
+    fn covers(self, def: &crate::FunctionDef) -> bool {
+        match def.name {
+            "hashtext" | "hashtextextended" => self.of_hashes,
+            "^" | "pow" | "power" | "numeric_power" | "extract" | "date_part" => self.of_others,
+            _ => false,
+        }
+    }
+}
+
 /// Nodes that a statement may gain beyond those of its text. Nested BETWEENs, views and inlined WITH queries can
 /// double it with each level.
 const GROWTH_MAX: usize = 2_000_000;
@@ -64,7 +82,15 @@ const GROWTH_MAX: usize = 2_000_000;
 impl<'a> Resolver<'a> {
     pub fn new(ctx: &'a EvalContext<'a>, params: &'a ParamTypes) -> Self {
         let (session_dependent, settled, literal_types, grown) = Default::default();
-        Self { ctx, params, session_dependent, settled, literal_types, grown }
+        Self {
+            ctx,
+            params,
+            released: ReleasedResults::default(),
+            session_dependent,
+            settled,
+            literal_types,
+            grown,
+        }
     }
 
     /// Accounts for `nodes` that binding adds by repeating a part of the statement or by expanding a view.
@@ -84,7 +110,11 @@ impl<'a> Resolver<'a> {
     /// A resolver for stored text within the same statement: its literals are its own, its growth the statement's.
     #[must_use]
     pub fn apart(&self) -> Self {
-        Self { grown: self.grown.clone(), ..Self::new(self.ctx, self.params) }
+        Self {
+            grown: self.grown.clone(),
+            released: self.released,
+            ..Self::new(self.ctx, self.params)
+        }
     }
 
     /// A copy of an operand that a construct needs more than once.

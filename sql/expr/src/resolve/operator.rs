@@ -109,6 +109,7 @@ impl Resolver<'_> {
             ty: ColumnType::plain(ty),
             result_shape: None,
             variadic_array: false,
+            gives_released_result: self.released.covers(candidate.def),
             columns: Vec::new(),
         }))
     }

@@ -99,6 +99,7 @@ fn bound(function: Function, args: &[Expr], ty: ColumnType, is_stable: bool) -> 
         ty,
         result_shape: None,
         variadic_array: false,
+        gives_released_result: false,
         columns: Vec::new(),
         routine: None,
         steps: None,

@@ -220,6 +220,8 @@ pub struct BoundFunction {
     pub result_shape: Option<Arc<RecordShape>>,
     /// The call said VARIADIC: the last argument is an array to be expanded.
     pub variadic_array: bool,
+    /// Its result was corrected after release 0.3, and its database still needs the old one.
+    pub gives_released_result: bool,
     /// Set functions: the columns of a row.
     pub columns: Vec<(Arc<str>, ColumnType)>,
     /// For a routine of the catalog. `def` is then a stand-in.

@@ -134,6 +134,7 @@ pub(crate) fn check_patterns(path: &JsonPath, ctx: &EvalContext<'_>) -> Result<(
         routine: None,
         steps: None,
         variadic_array: false,
+        gives_released_result: false,
         columns: Vec::new(),
     };
     path.patterns.iter().try_for_each(|(pattern, flags)| {

@@ -72,9 +72,7 @@ fn register_powers(r: &mut Registry) {
         r.strict(signature, |args, _| power(float8(args, 0)?, float8(args, 1)?).map(Datum::Float8));
     }
     for signature in ["power(numeric, numeric) numeric", "pow(numeric, numeric) numeric"] {
-        r.strict(signature, |args, _| {
-            Ok(Datum::Numeric(numeric(args, 0)?.pow(numeric(args, 1)?)?))
-        });
+        r.strict(signature, crate::operators::numeric_power);
     }
     r.strict("sqrt(float8) float8", |args, _| square_root(float8(args, 0)?));
     r.strict("sqrt(numeric) numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.sqrt()?)));

@@ -284,9 +284,7 @@ fn register_numeric(r: &mut Registry) {
     });
     r.operator("numeric % numeric numeric", modulo);
     r.strict("mod(numeric, numeric) numeric", modulo);
-    r.operator("numeric ^ numeric numeric", |args, _| {
-        Ok(Datum::Numeric(numeric(args, 0)?.pow(numeric(args, 1)?)?))
-    });
+    r.operator("numeric ^ numeric numeric", numeric_power);
     r.operator("- numeric numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.neg())));
     r.operator("@ numeric numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.abs())));
     r.strict("abs(numeric) numeric", |args, _| Ok(Datum::Numeric(numeric(args, 0)?.abs())));
@@ -294,4 +292,12 @@ fn register_numeric(r: &mut Registry) {
 
 fn modulo(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
     Ok(Datum::Numeric(numeric(args, 0)?.rem(numeric(args, 1)?)?))
+}
+
+pub(crate) fn numeric_power(args: &[Datum], call: &expr::Invocation<'_>) -> expr::EvalResult {
+    let (base, exponent) = (numeric(args, 0)?, numeric(args, 1)?);
+    Ok(Datum::Numeric(match call.bound.gives_released_result {
+        true => base.pow_with_fixed_scale(exponent)?,
+        false => base.pow(exponent)?,
+    }))
 }

@@ -11,7 +11,7 @@ pub(crate) mod times;
 
 use expr::registry::Registry;
 
-pub(crate) use arith::{overflow, power, square_root, underflow};
+pub(crate) use arith::{numeric_power, overflow, power, square_root, underflow};
 pub(crate) use json::{as_text, own, path_of, position};
 
 pub(crate) fn register(r: &mut Registry) {

@@ -239,15 +239,16 @@ fn register_digests(r: &mut Registry) {
     r.strict("sha384(bytea) bytea", |args, _| Ok(Datum::bytea(Sha384::digest(raw(args)?))));
     r.strict("sha512(bytea) bytea", |args, _| Ok(Datum::bytea(Sha512::digest(raw(args)?))));
     for signature in ["hashtext(text) int4", "hashtextextended(text, int8) int8"] {
-        // Not PostgreSQL's hash, but as stable: what people use them for is advisory lock keys.
         r.strict(signature, |args, call| {
-            let digest = Md5::digest(raw(args)?);
-            let mut wide = [0; 8];
-            wide.copy_from_slice(&digest[..8]);
-            let mut hash = i64::from_be_bytes(wide);
-            if args.len() > 1 {
-                hash = hash.wrapping_add(int8(args, 1)?);
-            }
+            let seed = if args.len() > 1 { int8(args, 1)? } else { 0 };
+            let hash = if call.bound.gives_released_result {
+                let mut wide = [0; 8];
+                wide.copy_from_slice(&Md5::digest(raw(args)?)[..8]);
+                i64::from_be_bytes(wide).wrapping_add(seed)
+            } else {
+                let seed = datum::seeded_hash::Seed(seed.cast_unsigned());
+                seed.hash_value(&datum::SqlType::Text, &args[0]).cast_signed()
+            };
             Ok(if *call.result_type() == datum::SqlType::Int4 {
                 Datum::Int4(hash as i32)
             } else {

@@ -16,11 +16,13 @@
 
 use super::catalog_copy::CatalogCopy;
 use super::change_times::ChangeTimes;
+use catalog::FunctionResults;
 use catalog::{Catalog, Oid, bootstrap, persistence};
 use core_domain::history::{Export, Versions};
 use core_domain::{
-    ConsistencyLevel, KvError, KvLocks, KvReads, KvStore, LockMode, LockedValue, PointRead, ReadAt,
-    ReadWish, ScanOptions, Span, StatementMode, Timestamp, TxnOptions, WaitPolicy,
+    ClusterVersion, ConsistencyLevel, Feature, KvError, KvLocks, KvReads, KvStore, LockMode,
+    LockedValue, PointRead, ReadAt, ReadWish, ScanOptions, Span, StatementMode, Timestamp,
+    TxnOptions, WaitPolicy,
 };
 use parking_lot::{Mutex, RwLock};
 use sql_error::{SqlError, SqlResult};
@@ -42,6 +44,8 @@ const GLANCE_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct CatalogCache {
     kv: Arc<dyn KvStore>,
+    /// Decides what a new cluster's catalog may hold.
+    version: ClusterVersion,
     current: RwLock<Option<Arc<Catalog>>>,
     start: Instant,
     /// Milliseconds since `start`.
@@ -65,9 +69,10 @@ pub struct CatalogCache {
 }
 
 impl CatalogCache {
-    pub fn new(kv: Arc<dyn KvStore>) -> Self {
+    pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion) -> Self {
         Self {
             kv,
+            version,
             current: RwLock::new(None),
             start: Instant::now(),
             checked_at_ms: AtomicU64::new(0),
@@ -408,14 +413,18 @@ impl CatalogCache {
             txn.rollback().await;
             return found.ok_or_else(|| SqlError::internal("a catalog version without a catalog"));
         }
-        let writes = bootstrap::writes();
+        let first = bootstrap::catalog_with(match self.version.allows(Feature::LateSql) {
+            true => FunctionResults::Corrected,
+            false => FunctionResults::Released,
+        });
+        let writes = bootstrap::writes(&first);
         let keys: Vec<_> = writes.iter().map(|(key, _)| key.clone()).collect();
         txn.lock(&keys, LockMode::Exclusive, WaitPolicy::Wait(None)).await?;
         for (key, value) in writes {
             txn.put(key, value)?;
         }
         txn.commit().await?;
-        for database in bootstrap::catalog().databases() {
+        for database in first.databases() {
             let start = core_domain::Key::group_start(database.group);
             if let Err(error) = self.kv.split_at(&start).await {
                 tracing::warn!(
@@ -424,7 +433,7 @@ impl CatalogCache {
                 );
             }
         }
-        Ok(bootstrap::catalog())
+        Ok(first)
     }
 }
 
@@ -502,8 +511,8 @@ mod tests {
     #[tokio::test]
     async fn a_schema_that_only_replicas_know_is_looked_at_again_before_leaders_are_asked_by_it() {
         let kv: Arc<dyn KvStore> = Cluster::start(&[1]).await.kv(1);
-        Arc::new(CatalogCache::new(kv.clone())).current().await.unwrap();
-        let cache = CatalogCache::new(kv.clone());
+        Arc::new(CatalogCache::new(kv.clone(), ClusterVersion::default())).current().await.unwrap();
+        let cache = CatalogCache::new(kv.clone(), ClusterVersion::default());
         let version = cache.recall().await.expect("it is there").version();
         assert!(!cache.is_outdated());
         let other = kv.begin(TxnOptions::default()).await.unwrap();

@@ -46,6 +46,7 @@ pub(crate) mod catalog_copy;
 mod change_times;
 pub mod cluster_settings;
 mod column_upkeep;
+mod function_results;
 pub(crate) mod guarantees;
 mod job_host;
 mod key_usage;
@@ -336,7 +337,7 @@ impl Server {
         let runs =
             Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
         let (catalog, shared) = (
-            Arc::new(CatalogCache::new(kv.clone())),
+            Arc::new(CatalogCache::new(kv.clone(), config.cluster_view.cluster_version())),
             Shared::new(kv.clone(), Box::new(vectorized::Engine::new(runs)), optimizer),
         );
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
@@ -407,6 +408,7 @@ impl Server {
         server.locks.start();
         server.find_lock_holders();
         server.maintain_vector_indexes();
+        server.correct_function_results();
         server.kv.decode_pushdowns_with(executor::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {

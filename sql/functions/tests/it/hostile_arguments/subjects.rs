@@ -126,6 +126,7 @@ fn bind(def: FuncRef, element: &SqlType) -> BoundFunction {
         ty: concrete(&def.returns),
         result_shape: None,
         variadic_array: false,
+        gives_released_result: false,
         columns: vec![("a".into(), named("_text").into())],
         routine: None,
         steps: None,
