@@ -87,12 +87,9 @@ async fn run_utility(plan: &UtilityPlan, tag: Tag, ctx: &ExecContext) -> SqlResu
             }
             done
         }
-        // Old versions go by themselves; the log is synced at every commit; indexes have no bloat.
+        // Old versions go by themselves; the log is synced at every commit.
         // Nothing is left to be done.
-        UtilityPlan::Checkpoint
-        | UtilityPlan::CreateExtension
-        | UtilityPlan::Reindex(_)
-        | UtilityPlan::Cluster(_) => done,
+        UtilityPlan::Checkpoint | UtilityPlan::CreateExtension | UtilityPlan::Cluster(_) => done,
         UtilityPlan::LockTable { .. } => Err(SqlError::internal("sessions lock tables")),
     }
 }

@@ -114,6 +114,11 @@ pub enum Validation {
         table: Oid,
         constraint: Oid,
     },
+    /// The entries of an index against the rows.
+    Index {
+        table: Oid,
+        index: IndexId,
+    },
     /// A column's values against one check of their domain, or else against its NOT NULL.
     Domain {
         table: Oid,
@@ -219,6 +224,7 @@ impl CatalogChange {
             Validation::NotNull { table, .. }
             | Validation::Constraint { table, .. }
             | Validation::Domain { table, .. }
+            | Validation::Index { table, .. }
             | Validation::Partition { table, .. } => has_rows(table),
         });
         debug_assert_eq!(rewritten.len(), update.rewrites.len(), "one rewrite for each table");

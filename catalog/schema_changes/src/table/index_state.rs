@@ -1,9 +1,9 @@
-//! The steps of an index that is built or dropped while its table is written.
+//! The steps of an index that is built or dropped while its table is written, and REINDEX.
 
-use crate::CatalogChange;
 use crate::removal::objects;
+use crate::{CatalogChange, Validation};
 use catalog::{IndexState, Oid, Result};
-use core_domain::TableId;
+use core_domain::{Key, Span, TableId};
 
 /// The caller is responsible for the entries: a new index is not filled by this change any more.
 ///
@@ -27,6 +27,36 @@ pub fn remove_invalid_index(change: &mut CatalogChange, index: Oid) -> Result<()
     let mut table = change.edit_table_of(index)?;
     objects::remove_index(change, &mut table, index)?;
     change.put_table(table);
+    Ok(())
+}
+
+/// Gives an index new storage, and asks for it to be filled.
+///
+/// # Errors
+/// 42P01 if there is no such index.
+pub fn rebuild_index(change: &mut CatalogChange, index: Oid) -> Result<()> {
+    let mut table = change.edit_table_of(index)?;
+    for own in table.indexes.iter_mut().filter(|own| own.oid == index) {
+        change.update.dropped_spans.push(Span::prefix(Key::index_prefix(table.id, own.id)));
+        own.id = table.next_index;
+        table.next_index += 1;
+        change.update.new_indexes.push((table.oid, own.id));
+    }
+    change.put_table(table);
+    Ok(())
+}
+
+/// Asks for an index to be compared with its table.
+///
+/// # Errors
+/// 42P01 if there is no such index.
+pub fn check_index(change: &mut CatalogChange, index: Oid) -> Result<()> {
+    let table = change.edit_table_of(index)?;
+    let own = table.indexes.iter().filter(|own| own.oid == index);
+    change
+        .update
+        .validations
+        .extend(own.map(|own| Validation::Index { table: table.oid, index: own.id }));
     Ok(())
 }
 

@@ -160,9 +160,7 @@ impl Authorizer<'_> {
                     "must be superuser or have privileges of pg_checkpoint to do CHECKPOINT",
                 ))
             }
-            UtilityPlan::Reindex(object) | UtilityPlan::Cluster(Some(object)) => {
-                self.require_maintainer(*object)
-            }
+            UtilityPlan::Cluster(Some(object)) => self.require_maintainer(*object),
             // VACUUM and ANALYZE skip the tables of other owners when they run.
             UtilityPlan::Vacuum { .. }
             | UtilityPlan::Analyze { .. }

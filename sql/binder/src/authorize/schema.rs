@@ -76,6 +76,7 @@ impl Authorizer<'_> {
                     None => Ok(()),
                 }
             }
+            DdlPlan::Reindex { object, .. } => self.require_maintainer(*object),
             DdlPlan::Refresh { table, query } => {
                 self.require_maintainer(Securable::Relation(*table))?;
                 if query.is_some() { self.rows() } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! CREATE EXTENSION and DROP EXTENSION.
+//! CREATE, ALTER and DROP EXTENSION.
 
 use crate::planned::{ddl, planned, skip};
 use crate::state::Binder;
@@ -24,6 +24,22 @@ pub(super) fn extension_statement(
                 schema.as_ref(),
                 version.as_deref(),
             )
+        }
+        ExtensionStmt::Update { name, version } => {
+            extension_oid(binder, name)?;
+            // Each has one version, which comes with the server.
+            let (name, own) =
+                (&name.name, Extension::named(&name.name).map_or("", |own| own.version));
+            if let Some(version) = version.as_ref().filter(|version| *version != own) {
+                let message = format!(
+                    "extension \"{name}\" has no update path from version \"{own}\" to version \"{version}\""
+                );
+                return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
+            }
+            Ok(skip(
+                format!("version \"{own}\" of extension \"{name}\" is already installed"),
+                "ALTER EXTENSION",
+            ))
         }
         ExtensionStmt::Drop { names, if_exists, cascade } => {
             let (mut extensions, mut missing) = (Vec::new(), Vec::new());

@@ -16,6 +16,7 @@ mod operator;
 mod partition;
 mod policy;
 mod publication;
+mod reindex;
 pub(crate) mod role;
 mod routine;
 mod signature;
@@ -110,6 +111,9 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
         }
         Stmt::Drop { kind, names, if_exists, cascade, concurrently } => {
             bind_drop(binder, *kind, names, *if_exists, *cascade, *concurrently)
+        }
+        Stmt::Reindex { kind, name, is_of_system, only_checks } => {
+            reindex::bind_reindex(binder, (*kind, name.as_ref()), *is_of_system, *only_checks)
         }
         Stmt::Truncate { tables, restart_identity, cascade } => {
             let oids: Vec<Oid> =

@@ -20,7 +20,7 @@ use plan::{
 };
 use sql_error::SqlError;
 use syntax::ast::{ExplainWords, Expr as Ast, Ident, ObjectName, OptionValue, Query, Stmt};
-use syntax::options::{DiscardTarget, ExplainFormat, ObjectKind, TxnPlan};
+use syntax::options::{DiscardTarget, ExplainFormat, TxnPlan};
 use syntax::{Result, option_is_on};
 
 /// `None` for statements of other kinds.
@@ -126,9 +126,6 @@ fn bind_maintenance(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Option<Plann
             (UtilityPlan::Analyze { tables, verbose: *verbose }, "ANALYZE")
         }
         Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
-        Stmt::Reindex { kind, name } => {
-            (UtilityPlan::Reindex(reindexed(binder, *kind, name.as_ref())?), "REINDEX")
-        }
         Stmt::Cluster(name) => {
             let table = name.as_ref().map(|name| binder.relation(name)).transpose()?;
             (UtilityPlan::Cluster(table.map(|table| Securable::Relation(table.oid()))), "CLUSTER")
@@ -213,20 +210,6 @@ fn maintained_tables(
         }
     }
     Ok(tables)
-}
-
-fn reindexed(
-    binder: &Binder<'_>,
-    kind: Option<ObjectKind>,
-    name: Option<&ObjectName>,
-) -> Result<Securable> {
-    Ok(match (kind, name) {
-        (Some(ObjectKind::Schema), Some(name)) => {
-            Securable::Schema(binder.schema(name.name(), name.pos())?)
-        }
-        (Some(_), Some(name)) => Securable::Relation(binder.relation(name)?.oid()),
-        _ => Securable::Database(binder.context.database),
-    })
 }
 
 // ---- EXPLAIN ----

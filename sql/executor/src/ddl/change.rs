@@ -13,6 +13,7 @@ use plan::{
     NewConstraint,
 };
 use schema_changes::role::owned;
+use schema_changes::table::index_state;
 use schema_changes::table::partition::{self, clones};
 use schema_changes::table::{
     self, column, constraint, foreign_key, inheritance, not_null, trigger,
@@ -170,6 +171,11 @@ pub(super) fn apply(
                 change.notice(format!("view \"{}\" will be a temporary view", view.name));
             }
             view::create_view(change, view.clone())?;
+        }
+        DdlPlan::Reindex { indexes, only_checks, .. } => {
+            let action =
+                if *only_checks { index_state::check_index } else { index_state::rebuild_index };
+            indexes.iter().try_for_each(|index| action(change, *index))?;
         }
         DdlPlan::Refresh { table, query } => table::refresh(change, *table, query.is_some())?,
         DdlPlan::CreateType(new) => _ = types::create_type(change, new.clone())?,

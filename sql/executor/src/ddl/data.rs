@@ -47,6 +47,7 @@ pub async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlRes
             }
             Ok(())
         }
+        Validation::Index { table, index } => super::index_check::check(table, index, ctx).await,
         Validation::Domain { table, column, domain, check } => {
             let code = code_of(table, ctx)?;
             let Some(ordinal) = code.table.ordinal(column) else { return Ok(()) };

@@ -5,11 +5,13 @@ use super::sorter::{Run, Sorter};
 use super::{code_of, vector_build};
 use crate::access::Cursor;
 use crate::execution::{ExecContext, cut_span, readers_max};
-use crate::table_code::TableCode;
+use crate::hits::Hit;
+use crate::table_code::{IndexCode, TableCode};
 use crate::write::exclusion;
 use catalog::IndexId;
 use core_domain::{ReadAt, Span};
 use datum::Datum;
+use expr::EvalContext;
 use parking_lot::Mutex;
 use sql_base::cpu::supervised;
 use sql_error::{SqlError, SqlResult};
@@ -103,13 +105,8 @@ impl Build {
             let eval = ctx.eval();
             while let Some(hit) = hits.take(code)? {
                 hit.decode(&wanted, &mut row)?;
-                if index.index.is_ordered() {
-                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
-                    index.lend_entry((hit.stored_key(), &row), &eval, &mut scratch, push)?;
-                } else {
-                    let keys = index.term_entries(code, &row, &hit.row_key()?, &eval)?;
-                    keys.iter().for_each(|key| sorter.push(key.as_ref(), &[]));
-                }
+                let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                lend_entries(code, index, (&hit, &row), &eval, &mut scratch, push)?;
             }
             if !sorter.make_room() {
                 self.unread.lock().extend(cursor.take_spans());
@@ -118,4 +115,22 @@ impl Build {
         }
         Ok(sorter.finish())
     }
+}
+
+/// Shows `take` the key and the value of each entry that a row has in `index`.
+#[inline]
+pub(super) fn lend_entries(
+    code: &TableCode,
+    index: &IndexCode,
+    (hit, row): (&Hit<'_>, &[Datum]),
+    eval: &EvalContext<'_>,
+    scratch: &mut Vec<u8>,
+    mut take: impl FnMut(&[u8], &[u8]),
+) -> SqlResult<()> {
+    if index.index.is_ordered() {
+        return index.lend_entry((hit.stored_key(), row), eval, scratch, take);
+    }
+    let keys = index.term_entries(code, row, &hit.row_key()?, eval)?;
+    keys.iter().for_each(|key| take(key.as_ref(), &[]));
+    Ok(())
 }

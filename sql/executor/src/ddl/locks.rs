@@ -87,6 +87,7 @@ pub fn tables_reached(
         let (Validation::Constraint { table, .. }
         | Validation::Partition { table, .. }
         | Validation::NotNull { table, .. }
+        | Validation::Index { table, .. }
         | Validation::Domain { table, .. }) = *validation;
         if !is_named.contains(&table) {
             locks.push((table, TableLockMode::Share));
@@ -223,6 +224,7 @@ fn named_tables(plan: &DdlPlan, catalog: &Catalog) -> Vec<(u32, TableLockMode)> 
         DdlPlan::Truncate { tables, .. } => {
             tables.iter().map(|table| (*table, TableLockMode::AccessExclusive)).collect()
         }
+        DdlPlan::Reindex { indexes, only_checks: false, .. } => tables_behind(indexes),
         DdlPlan::Refresh { table, .. } => vec![(*table, TableLockMode::AccessExclusive)],
         DdlPlan::Drop { objects, .. } => tables_behind(objects),
         DdlPlan::Trigger(table, TriggerChange::Create { .. }) => {

@@ -22,6 +22,7 @@ mod converted;
 mod data;
 mod expiry;
 mod index_build;
+mod index_check;
 mod loader;
 mod locks;
 mod pages;
@@ -370,6 +371,7 @@ async fn carry_out(
             }
             Validation::Constraint { table, .. }
             | Validation::Partition { table, .. }
+            | Validation::Index { table, .. }
             | Validation::NotNull { table, .. } => ctx.maintaining(table),
         };
         data::validate(validation, &as_owner).await?;

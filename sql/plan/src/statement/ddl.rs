@@ -207,6 +207,13 @@ pub enum DdlPlan {
         catalog: crate::rel::VirtualTableRef,
         filter: Option<expr::Expr>,
     },
+    Reindex {
+        /// What the statement names.
+        object: catalog::Securable,
+        indexes: Vec<Oid>,
+        /// They are compared with their tables instead.
+        only_checks: bool,
+    },
     Truncate {
         tables: Vec<Oid>,
         /// Of those without ONLY. They need no privilege.
@@ -273,6 +280,7 @@ impl DdlPlan {
             } => is_temporary(*oid),
             Self::Drop { kind, objects, .. } => *kind != ObjectKind::Schema && all(objects),
             Self::Truncate { tables, .. } => all(tables),
+            Self::Reindex { object: catalog::Securable::Relation(oid), .. } => is_temporary(*oid),
             Self::Statistics(change) => change.is_local(),
             _ => false,
         }

@@ -59,8 +59,6 @@ pub enum UtilityPlan {
     Checkpoint,
     /// Of the one that is built in.
     CreateExtension,
-    /// Indexes have no bloat to remove here; names were checked.
-    Reindex(catalog::Securable),
     Cluster(Option<catalog::Securable>),
     LockTable {
         tables: Vec<catalog::Oid>,

@@ -111,6 +111,9 @@ pub enum Stmt {
     Reindex {
         kind: Option<ObjectKind>,
         name: Option<ObjectName>,
+        is_of_system: bool,
+        /// The option CHECK.
+        only_checks: bool,
     },
     Cluster(Option<ObjectName>),
     LockTable {

@@ -91,6 +91,10 @@ pub enum ExtensionStmt {
         version: Option<String>,
         cascade: bool,
     },
+    Update {
+        name: Ident,
+        version: Option<String>,
+    },
     Drop {
         names: Vec<Ident>,
         if_exists: bool,

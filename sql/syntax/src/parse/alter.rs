@@ -35,7 +35,7 @@ impl Parser<'_> {
             }
             "type" => self.alter_type(false),
             "domain" => self.alter_type(true),
-            "extension" => self.unsupported("ALTER EXTENSION"),
+            "extension" => self.alter_extension(),
             "trigger" => self.alter_trigger(),
             "policy" => self.alter_policy(),
             "publication" => self.alter_publication(),

@@ -179,6 +179,20 @@ impl Parser<'_> {
         Ok(Stmt::Extension(ExtensionStmt::Create { name, if_not_exists, schema, version, cascade }))
     }
 
+    pub(super) fn alter_extension(&mut self) -> Result<Stmt> {
+        self.expect_word("extension")?;
+        let name = self.name()?;
+        if !self.accept_word("update") {
+            return self.unsupported("ALTER EXTENSION other than UPDATE");
+        }
+        let version = match self.accept_word("to") {
+            true if matches!(self.peek(), Tok::Str(_)) => Some(self.string()?),
+            true => Some(self.name()?.name),
+            false => None,
+        };
+        Ok(Stmt::Extension(ExtensionStmt::Update { name, version }))
+    }
+
     pub(super) fn drop_extensions(&mut self) -> Result<Stmt> {
         let (if_exists, names) = (self.if_exists(), self.list(Self::name)?);
         Ok(Stmt::Extension(ExtensionStmt::Drop { names, if_exists, cascade: self.cascade() }))

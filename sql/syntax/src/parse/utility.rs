@@ -241,11 +241,20 @@ impl Parser<'_> {
 
     pub(super) fn reindex(&mut self) -> Result<Stmt> {
         self.expect_word("reindex")?;
-        if self.peek() == &Tok::LParen {
-            self.option_list()?;
-        }
+        let options = if self.peek() == &Tok::LParen { self.option_list()? } else { Vec::new() };
+        let has = |wanted: &str| {
+            let is_off = |value: &OptionValue| match value {
+                OptionValue::Word(word) | OptionValue::Str(word) | OptionValue::Number(word) => {
+                    matches!(word.as_str(), "false" | "off" | "0")
+                }
+                _ => false,
+            };
+            options.iter().any(|(name, value)| name.name == wanted && !is_off(value))
+        };
         let which = self.accept_one_of(&["index", "table", "schema", "database", "system"]);
-        self.accept_word("concurrently");
+        if self.accept_word("concurrently") || has("concurrently") {
+            self.ignore("CONCURRENTLY", "REINDEX blocks the table until its transaction ends");
+        }
         let kind = match which {
             Some(0) => Some(ObjectKind::Index),
             Some(1) => Some(ObjectKind::Table),
@@ -257,8 +266,7 @@ impl Parser<'_> {
             Tok::End | Tok::Semicolon => None,
             _ => Some(self.object_name()?),
         };
-        self.ignore("REINDEX", "no index is rebuilt; drop it and create it again for that");
-        Ok(Stmt::Reindex { kind, name })
+        Ok(Stmt::Reindex { kind, name, is_of_system: which == Some(4), only_checks: has("check") })
     }
 
     pub(super) fn cluster(&mut self) -> Result<Stmt> {

@@ -1,7 +1,7 @@
 //! The two writes to system tables that are accepted.
 //!
 //! Rails follows `UPDATE pg_constraint SET convalidated = false` with VALIDATE CONSTRAINT, to check fixtures that it has loaded with
-//! foreign keys disabled. Migrations turn `pg_index.indisready` off and on around a large write, and then REINDEX. That is ignored.
+//! foreign keys disabled. Migrations turn `pg_index.indisready` off and on around a large write. That is ignored.
 
 use crate::planned::{ddl, skip};
 use crate::query::from::{named_source, virtual_scan};

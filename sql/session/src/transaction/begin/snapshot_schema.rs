@@ -366,7 +366,9 @@ impl<'a> Comparison<'a> {
         let direct = self.now.referenced_by(table.oid).map(|(_, _, key)| key.referenced_index);
         let mut indexes = direct.chain(inherited.iter().map(|(_, _, key)| key.referenced_index));
         indexes.all(|index| {
-            !self.has_changed(|catalog| catalog.index(index).is_some_and(|(_, own)| own.is_valid()))
+            !self.has_changed(|catalog| {
+                catalog.index(index).filter(|(_, own)| own.is_valid()).map(|(_, own)| own.id)
+            })
         })
     }
 
