@@ -6,3 +6,5 @@ SELECT term, id FROM terms ORDER BY 1;
 TABLE called;
 UPDATE called SET function = function;
 SELECT relpersistence FROM pg_class WHERE relname = 'scratch';
+SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'other_stays'::regclass ORDER BY 1;
+SELECT count(*), hashtext('a') FROM places WHERE place >= '(0,1)';

@@ -16,6 +16,7 @@ mod harness;
 mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
+mod index_checks;
 mod kernels;
 mod large_statements;
 mod lenient_syntax;
