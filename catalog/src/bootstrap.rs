@@ -40,6 +40,7 @@ pub fn catalog_with(results: FunctionResults) -> Catalog {
         connection_limit: -1,
         locale: None,
         publications: Vec::new(),
+        event_triggers: Vec::new(),
         change_log: None,
         results,
     };

@@ -89,8 +89,8 @@ pub use descriptor::table::{
 };
 pub use descriptor::table_options::TableOptions;
 pub use descriptor::{
-    collation, definitions, expiry, extension, inheritance, operator, partition, policy,
-    publication, routine, statistics_object, trigger, types,
+    collation, definitions, event_trigger, expiry, extension, inheritance, operator, partition,
+    policy, publication, routine, statistics_object, trigger, types,
 };
 pub use options::{TABLE_OPTIONS, has_effect};
 pub use privileges::Rights;

@@ -499,6 +499,10 @@ impl Catalog {
         self.database(database).map_or(&[], |own| &own.publications)
     }
 
+    pub fn event_triggers_of(&self, database: Oid) -> &[crate::event_trigger::EventTrigger] {
+        self.database(database).map_or(&[], |own| &own.event_triggers)
+    }
+
     /// # Errors
     /// 42704.
     pub fn publication_named(&self, database: Oid, name: &str) -> Result<&Publication> {

@@ -39,6 +39,10 @@ pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
                 table(relation)
             )
         }
+        Object::EventTrigger(oid) => {
+            let mut all = change.catalog.event_triggers_of(change.database).iter();
+            format!("event trigger {}", all.find(|own| own.oid == oid).map_or("", |own| &own.name))
+        }
         Object::Expiration(oid) => {
             format!("{} of table {}", expiry::EXPRESSION, table(oid))
         }

@@ -19,7 +19,7 @@
 //! view, extension, types, routine
 //!              one module for each kind of object
 //! describe     how messages name objects
-//! publication, namespace, sequence, policy, statistics, grant
+//! publication, event_trigger, namespace, sequence, policy, statistics, grant
 //!              one module for each kind of object
 //! dependency   which objects depend on an object
 //! definition   what the binder supplies for a new relation
@@ -37,6 +37,7 @@ pub mod collation;
 mod definition;
 mod dependency;
 mod describe;
+pub mod event_trigger;
 pub mod extension;
 pub mod function_results;
 pub mod grant;
@@ -64,6 +65,7 @@ pub use definition::{
     NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
     SequenceOptions,
 };
+pub use dependency::Address;
 pub use grant::Grant;
 pub use publication::{NewListing, PublicationChange, PublicationObjects};
 pub use removal::{DropBehavior, DropKind};

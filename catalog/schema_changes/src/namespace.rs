@@ -22,6 +22,7 @@ pub fn create_database(change: &mut CatalogChange, name: &str, owner: Oid) -> Re
         connection_limit: -1,
         locale: None,
         publications: Vec::new(),
+        event_triggers: Vec::new(),
         change_log: None,
         results: match change.has_older_nodes {
             true => catalog::FunctionResults::Released,

@@ -32,6 +32,7 @@ pub mod class {
     pub const POLICY: Oid = 3256;
     pub const STATISTICS: Oid = 3381;
     pub const COLLATION: Oid = 3456;
+    pub const EVENT_TRIGGER: Oid = 3466;
     pub const PUBLICATION: Oid = 6104;
 }
 

@@ -4,7 +4,7 @@
 //! OID, relkind, columns with types), the same in every database. Kind `f` is a function without
 //! arguments, which only FROM can call. A relation without a function
 //! for its rows is empty. That is the truth for most, since there are no foreign tables,
-//! event triggers, ...; the others are listed in `UNFILLED`, and reading one warns the client.
+//! rules, ...; the others are listed in `UNFILLED`, and reading one warns the client.
 //!
 //! Those definitions follow PostgreSQL 15. `definitions_18.txt` repeats the relations that have other columns in 18. Names and
 //! OIDs resolve to the former, and [`VirtualTable::at`] gives the latter.

@@ -30,6 +30,9 @@ pub struct DatabaseDescriptor {
     pub change_log: Option<core_domain::TableId>,
     #[serde(default, skip_serializing_if = "FunctionResults::are_released")]
     pub results: FunctionResults,
+    /// In the order of their names, in which they fire.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub event_triggers: Vec<super::event_trigger::EventTrigger>,
 }
 
 /// Which immutable functions still give the results of release 0.3, on which stored data may depend.

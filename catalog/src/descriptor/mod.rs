@@ -8,6 +8,7 @@ pub(crate) mod bound_sql;
 pub mod collation;
 pub mod database;
 pub mod definitions;
+pub mod event_trigger;
 pub mod expiry;
 pub mod extension;
 pub mod index_method;

@@ -180,6 +180,10 @@ impl RoutineDescriptor {
         self.returns == RoutineType::Pseudo(PseudoType::Trigger)
     }
 
+    pub fn returns_event_trigger(&self) -> bool {
+        self.returns == RoutineType::Pseudo(PseudoType::EventTrigger)
+    }
+
     /// The routines that an aggregate, an operator or a cast is made of, or that a standard body calls.
     pub fn routines_used(&self) -> impl Iterator<Item = Oid> {
         let parts = self.aggregate().into_iter().flat_map(|own| {

@@ -249,6 +249,9 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
             edges.extend([(this, (class::TRIGGER, parent, 0), b'P'), (this, relation, b'S')]);
         }
     }
+    for own in catalog.event_triggers_of(context.database) {
+        edges.push(((class::EVENT_TRIGGER, own.oid, 0), (class::PROC, own.function, 0), b'n'));
+    }
     let policies = context
         .tables(catalog)
         .flat_map(|on| on.row_security.policies.iter().map(move |own| (on, own)));

@@ -3,10 +3,11 @@
 use crate::{families, policies};
 use catalog::builtin::{class, types};
 use catalog::deparse::Names;
-use catalog::derived_oids::view_of_rule;
+use catalog::derived_oids::{default_oid, holders_of_derived, view_of_rule};
 use catalog::index_method::operator_classes;
 use catalog::routine::RoutineKind;
 use catalog::{Catalog, ColumnId, Oid, Relation, Result, statistics};
+use datum::defined::ARRAY_OID_OFFSET;
 use datum::keywords::quote_identifier;
 use sql_error::SqlError;
 
@@ -59,11 +60,34 @@ pub fn describe_object(
             .find(|own| own.oid == oid)
             .map(|own| format!("operator class {} for access method {}", own.name, own.method)),
         class::EXTENSION => catalog.extension(oid).map(|own| format!("extension {}", own.name)),
+        class::EVENT_TRIGGER => event_trigger_name(catalog, names.database, oid)
+            .map(|own| format!("event trigger {own}")),
         other => {
             let what = format_args!("pg_describe_object() for the catalog with OID {other}");
             return Err(SqlError::unsupported(what));
         }
     })
+}
+
+fn event_trigger_name(catalog: &Catalog, database: Oid, oid: Oid) -> Option<&str> {
+    Some(&catalog.event_triggers_of(database).iter().find(|own| own.oid == oid)?.name)
+}
+
+/// The table and the column that `oid` is the default of.
+fn default_column(catalog: &Catalog, oid: Oid) -> Option<(Oid, &str)> {
+    holders_of_derived(oid, catalog).filter_map(|own| catalog.table(own)).find_map(|table| {
+        let column = table.columns.iter().find(|own| default_oid(table.oid, own.id) == oid)?;
+        Some((table.oid, &*column.name))
+    })
+}
+
+/// An argument's type in the identity of a routine. The names that SQL's own syntax has for types need no schema.
+fn argument_type(catalog: &Catalog, names: Names<'_>, oid: Oid) -> String {
+    let name = names.format_type(catalog, oid, None);
+    let element = name.trim_end_matches("[]");
+    let is_plain = types::by_name(element).is_some_and(|own| own.oid < 8900)
+        && !matches!(element, "numeric" | "interval" | "bit" | "json");
+    if is_plain { format!("pg_catalog.{name}") } else { name }
 }
 
 fn column_name(catalog: &Catalog, relation: Oid, column: i32) -> Option<String> {
@@ -130,25 +154,65 @@ pub fn identify_object(
         class::TYPE if let Some(own) = catalog.type_place(database, oid) => {
             ("type", Some(placed((own.schema, own.name))))
         }
-        class::PROC if let Some(own) = catalog.routine(oid) => {
-            let kind = match own.kind {
-                RoutineKind::Procedure => "procedure",
-                RoutineKind::Aggregate(_) => "aggregate",
-                RoutineKind::Function | RoutineKind::Operator(_) | RoutineKind::Cast(_) => {
-                    "function"
-                }
-            };
-            let argument = |oid: Oid| {
-                let name = names.format_type(catalog, oid, None);
-                // The names that SQL's own syntax has for types need no schema.
-                let element = name.trim_end_matches("[]");
-                let is_plain = types::by_name(element).is_some_and(|own| own.oid < 8900)
-                    && !matches!(element, "numeric" | "interval" | "bit" | "json");
-                if is_plain { format!("pg_catalog.{name}") } else { name }
-            };
+        class::TYPE
+            if let Some(element) = oid
+                .checked_sub(ARRAY_OID_OFFSET)
+                .and_then(|own| catalog.type_place(database, own)) =>
+        {
+            let [schema, _, whole] = placed((element.schema, element.name));
+            (
+                "type",
+                Some([
+                    schema,
+                    Some(quoted(&format!("_{}", element.name))),
+                    whole.map(|own| own + "[]"),
+                ]),
+            )
+        }
+        class::PROC | class::OPERATOR | class::CAST if let Some(own) = catalog.routine(oid) => {
+            let argument = |oid: Oid| argument_type(catalog, names, oid);
             let arguments = Vec::from_iter(own.input_oids().into_iter().map(argument)).join(",");
             let [schema, _, name] = placed((own.schema, &own.name));
+            let (kind, name) = match own.kind {
+                RoutineKind::Procedure => ("procedure", name),
+                RoutineKind::Aggregate(_) => ("aggregate", name),
+                RoutineKind::Function => ("function", name),
+                RoutineKind::Operator(_) => {
+                    ("operator", schema.as_ref().map(|schema| format!("{schema}.{}", own.name)))
+                }
+                RoutineKind::Cast(_) => {
+                    let identity = format!("({arguments} AS {})", argument(own.returns.oid()));
+                    return Ok([Some("cast".to_owned()), None, None, Some(identity)]);
+                }
+            };
             (kind, Some([schema, None, name.map(|name| format!("{name}({arguments})"))]))
+        }
+        class::CONSTRAINT if let Some((domain, own)) = catalog.domain_check(oid) => {
+            let [schema, _, whole] = placed((domain.schema, &domain.name));
+            let identity = whole.map(|whole| format!("{} on {whole}", quoted(&own.name)));
+            ("domain constraint", Some([schema, None, identity]))
+        }
+        class::ATTRDEF => {
+            let found = default_column(catalog, oid).and_then(|(table, column)| {
+                let [schema, _, whole] = relation(table)?;
+                Some([schema, None, Some(format!("for {}.{}", whole?, quoted(column)))])
+            });
+            ("default value", found)
+        }
+        class::REWRITE => ("rule", part("_RETURN", view_of_rule(oid))),
+        class::COLLATION => {
+            ("collation", catalog.collation(oid).map(|own| placed((own.schema, &own.name))))
+        }
+        class::STATISTICS => {
+            let found = statistics::statistics_object(catalog, oid);
+            ("statistics object", found.map(|(_, own)| placed((own.schema, &own.name))))
+        }
+        class::PUBLICATION => {
+            let found = catalog.publications_of(database).iter().find(|own| own.oid == oid);
+            ("publication", found.map(|own| global(&own.name)))
+        }
+        class::EVENT_TRIGGER => {
+            ("event trigger", event_trigger_name(catalog, database, oid).map(global))
         }
         class::NAMESPACE => ("schema", catalog.schema_name(oid).map(global)),
         class::DATABASE => ("database", catalog.database(oid).map(|own| global(&own.name))),

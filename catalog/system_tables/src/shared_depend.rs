@@ -82,6 +82,8 @@ fn owners(catalog: &Catalog, database: Oid, version: PgVersion) -> Vec<(Oid, Oid
             .iter()
             .map(|own| (class::PUBLICATION, own.oid, own.owner)),
     );
+    let event_triggers = catalog.event_triggers_of(database).iter();
+    all.extend(event_triggers.map(|own| (class::EVENT_TRIGGER, own.oid, own.owner)));
     all.extend(catalog.extensions_of(database).map(|own| (class::EXTENSION, own.oid, own.owner)));
     // In PostgreSQL 18 a multirange type is a part of its range type.
     let types = catalog

@@ -1,4 +1,4 @@
-//! pg_trigger, and the standard's views of triggers. Foreign keys have no triggers here, so none is internal.
+//! pg_trigger, pg_event_trigger, and the standard's views of triggers. Foreign keys have no triggers here, so none is internal.
 
 use crate::VirtualContext;
 use crate::context::sought::stored;
@@ -7,12 +7,13 @@ use crate::row::{Row, Rows, database, vector};
 use catalog::deparse::trigger::{action, condition, orientation, update_columns};
 use catalog::trigger::TriggerDescriptor;
 use catalog::{Catalog, Oid, Privileges, Relation, VirtualTable};
-use datum::{Datum, SqlType};
+use datum::{ArrayValue, Datum, SqlType};
 use syntax::schema::{TriggerEnabled, TriggerEvent, TriggerTiming};
 
 pub(crate) fn rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "pg_trigger" => pg_trigger,
+        "pg_event_trigger" => pg_event_trigger,
         "triggers" => triggers,
         "triggered_update_columns" => triggered_update_columns,
         _ => return None,
@@ -40,18 +41,45 @@ pub(crate) fn has_triggers(catalog: &Catalog, relation: Oid) -> bool {
     has_internal || !catalog.triggers_on(relation).is_empty()
 }
 
+fn letter(enabled: TriggerEnabled) -> u8 {
+    match enabled {
+        TriggerEnabled::Origin => b'O',
+        TriggerEnabled::Replica => b'R',
+        TriggerEnabled::Always => b'A',
+        TriggerEnabled::Disabled => b'D',
+    }
+}
+
+fn pg_event_trigger(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.event_triggers_of(context.database).iter().map(|own| {
+        let tags = ArrayValue::new(SqlType::Text, own.tags.iter().map(Datum::text).collect());
+        Row::new(table)
+            .put("oid", own.oid)
+            .put("evtname", &own.name)
+            .put("evtevent", own.event.name())
+            .put("evtowner", own.owner)
+            .put("evtfoid", own.function)
+            .put("evtenabled", letter(own.enabled))
+            .put(
+                "evttags",
+                if own.tags.is_empty() { Datum::Null } else { Datum::Array(tags.into()) },
+            )
+            .done()
+    });
+    rows.collect()
+}
+
 fn pg_trigger(
     table: &VirtualTable,
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let rows = all(catalog, context).map(|(on, trigger)| {
-        let enabled = match trigger.enabled {
-            TriggerEnabled::Origin => b'O',
-            TriggerEnabled::Replica => b'R',
-            TriggerEnabled::Always => b'A',
-            TriggerEnabled::Disabled => b'D',
-        };
+        let enabled = letter(trigger.enabled);
         let constraint = trigger.constraint.unwrap_or_default();
         let columns = trigger.update_columns.iter().map(|id| Datum::Int2(id.0 as i16));
         let arguments: Vec<u8> =

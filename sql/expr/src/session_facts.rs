@@ -60,6 +60,10 @@ pub trait SessionFacts: Send + Sync {
     fn call_routine(&self, routine: &Arc<BoundRoutine>, _args: &[Datum]) -> Result<Vec<Datum>> {
         Err(SqlError::not_supported(format!("calling function {} here", routine.name)))
     }
+    /// What the running event trigger may know of `event`. `None` outside an event trigger.
+    fn event_rows(&self, _event: &str) -> Option<Vec<Vec<Datum>>> {
+        None
+    }
     /// How many triggers are running inside each other.
     fn trigger_depth(&self) -> u32 {
         0

@@ -43,13 +43,15 @@ use sql_base::Row;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 
+/// `trigger_relation` is zero for an event trigger, which is then run by [`call`] with its event and its tag.
 pub fn compile(
     routine: &RoutineDescriptor,
     bound: &expr::BoundRoutine,
     trigger_relation: Option<Oid>,
     host: &mut dyn Nested,
 ) -> SqlResult<Program> {
-    if routine.returns_trigger() && trigger_relation.is_none() {
+    if (routine.returns_trigger() || routine.returns_event_trigger()) && trigger_relation.is_none()
+    {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
             "trigger functions can only be called as triggers",

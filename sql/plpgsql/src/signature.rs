@@ -63,6 +63,17 @@ impl Signature {
         };
         let search_path = host.eval().facts.object_names().current_schemas(false);
         let title = routine.signature(host.catalog(), Names::new(routine.database, &search_path));
+        if routine.returns_event_trigger() {
+            // The caller passes its two variables as arguments.
+            let variable = |name: &str| (Some(name.to_owned()), SqlType::Text.into());
+            return Self {
+                name: routine.name.clone(),
+                title: title.into(),
+                parameters: vec![variable("tg_event"), variable("tg_tag")],
+                inputs: vec![0, 1],
+                ..Self::inline_block()
+            };
+        }
         Self {
             name: routine.name.clone(),
             title: title.into(),
@@ -92,6 +103,9 @@ impl Signature {
         host: &dyn Nested,
     ) -> Self {
         let mut signature = Self::declared(routine, host);
+        if routine.returns_event_trigger() {
+            return signature;
+        }
         for ((_, ty), actual) in signature.parameters.iter_mut().zip(&bound.parameters) {
             *ty = actual.clone();
         }

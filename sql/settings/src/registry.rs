@@ -48,6 +48,7 @@ pub fn is_for_superusers(setting: usize) -> bool {
                 name,
                 "admission_control"
                     | "deadlock_timeout"
+                    | "event_triggers"
                     | "session_replication_role"
                     | "plpgsql.variable_conflict"
                     | "trace_sample_rate"
@@ -922,6 +923,7 @@ const OWN: &[Spec] = &[
         Domain::Int { min: 1, max: i32::MAX as i64, unit: Unit::Milliseconds },
         "The cluster counts as degraded while background work has made no progress for longer.",
     ),
+    user("event_triggers", "on", Domain::Bool, "Lets event triggers fire."),
 ];
 
 /// The position of a setting, by PostgreSQL's case-insensitive names and their old spellings.

@@ -83,6 +83,9 @@ pub struct CatalogUpdate {
     pub dropped_spans: Vec<Span>,
     /// Table groups that want a range of their own: `RangeAdmin::split_at(Key::group_start(group))`.
     pub new_groups: Vec<u32>,
+    /// What a DROP has named, and the objects that went only because of CASCADE. Event triggers tell them apart.
+    pub drop_targets: Vec<crate::Address>,
+    pub cascaded: Vec<crate::Address>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

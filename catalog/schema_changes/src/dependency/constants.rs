@@ -50,6 +50,7 @@ impl Constants<'_> {
             | Object::Statistics(..)
             | Object::Listing(..)
             | Object::Expiration(_)
+            | Object::EventTrigger(_)
             | Object::Policy(..) => None,
         };
         users.unwrap_or_default()

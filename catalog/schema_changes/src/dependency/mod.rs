@@ -3,6 +3,8 @@
 pub(crate) mod constants;
 mod type_users;
 
+use catalog::builtin::class;
+use catalog::derived_oids::default_oid;
 use catalog::snapshot::references::{self, Reference};
 use catalog::sql_text::{mentions, mentions_collation, mentions_column};
 use catalog::usage::{self, CallFinder};
@@ -41,7 +43,34 @@ pub(crate) enum Object {
     Listing(Oid, Oid),
     /// The expiry expression of this table.
     Expiration(Oid),
+    EventTrigger(Oid),
 }
+
+impl Object {
+    /// `None` for what has no row of its own in a system catalog.
+    pub(crate) fn address(self, catalog: &Catalog) -> Option<Address> {
+        let (class, oid) = match self {
+            Self::Schema(oid) => (class::NAMESPACE, oid),
+            Self::Relation(oid) | Self::Index(oid) => (class::RELATION, oid),
+            Self::Column(table, id) => return Some((class::RELATION, table, id.0.into())),
+            Self::Default(table, id) => (class::ATTRDEF, default_oid(table, id)),
+            Self::Constraint(_, oid) | Self::DomainCheck(_, oid) => (class::CONSTRAINT, oid),
+            Self::Type(oid) => (class::TYPE, oid),
+            Self::Extension(oid) => (class::EXTENSION, oid),
+            Self::Collation(oid) => (class::COLLATION, oid),
+            Self::Routine(oid) => (catalog.routine(oid)?.class(), oid),
+            Self::Trigger(_, oid) => (class::TRIGGER, oid),
+            Self::Policy(_, oid) => (class::POLICY, oid),
+            Self::Statistics(_, oid) => (class::STATISTICS, oid),
+            Self::EventTrigger(oid) => (class::EVENT_TRIGGER, oid),
+            Self::Attribute(..) | Self::Listing(..) | Self::Expiration(_) => return None,
+        };
+        Some((class, oid, 0))
+    }
+}
+
+/// An object as `pg_depend` names it: its catalog, its OID, and the number of a column or zero.
+pub type Address = (Oid, Oid, i32);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Edge {
@@ -112,6 +141,7 @@ pub(crate) fn dependents(
         | Object::Statistics(..)
         | Object::Listing(..)
         | Object::Expiration(_)
+        | Object::EventTrigger(_)
         | Object::Policy(..) => {}
     }
     let constants = Constants { catalog, database, finder };
@@ -365,6 +395,11 @@ fn routine_users(
         if trigger.function.routine() == Some(oid) {
             add(Object::Trigger(relation, trigger.oid), Edge::Normal);
         }
+    }
+    for trigger in
+        catalog.event_triggers_of(routine.database).iter().filter(|own| own.function == oid)
+    {
+        add(Object::EventTrigger(trigger.oid), Edge::Normal);
     }
     for user in users.routines() {
         if user.routines_used().any(|used| used == oid) {

@@ -357,6 +357,7 @@ fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<Resource> {
 /// The indexes, constraints, triggers, policies and publications in a record. Comments refer to them.
 fn parts(catalog: &Catalog, oid: Oid) -> BTreeSet<Oid> {
     let mut parts: BTreeSet<Oid> = catalog.publications_of(oid).iter().map(|own| own.oid).collect();
+    parts.extend(catalog.event_triggers_of(oid).iter().map(|own| own.oid));
     for trigger in catalog.triggers_on(oid) {
         parts.extend(trigger.constraint.map(|own| own.oid).into_iter().chain([trigger.oid]));
     }

@@ -125,6 +125,8 @@ impl<'a> Record<'a> {
         match object {
             ObjectKey::Database(oid) => {
                 self.oids.insert(catalog.database(oid)?.owner);
+                let triggers = catalog.event_triggers_of(oid).iter();
+                self.oids.extend(triggers.flat_map(|own| [own.owner, own.function]));
                 for own in catalog.publications_of(oid) {
                     self.oids.extend(own.schemas.iter().map(|it| it.schema).chain([own.owner]));
                 }

@@ -222,6 +222,9 @@ pub fn drop_database(change: &mut CatalogChange, oid: Oid) -> Result<()> {
         .publications
         .iter()
         .for_each(|own| change.drop_comments(class::PUBLICATION, own.oid, None));
+    for trigger in &database.event_triggers {
+        change.drop_comments(class::EVENT_TRIGGER, trigger.oid, None);
+    }
     change.catalog.databases.remove(&oid);
     change.touched.insert(ObjectKey::Database(oid));
     change.drop_comments(class::DATABASE, oid, None);
@@ -340,6 +343,9 @@ pub(crate) fn drop_objects(
         };
         change.notices_push("00000", message, detail);
     }
+    let address = |object: &Object| object.address(&change.catalog);
+    change.update.drop_targets.extend(targets.iter().filter_map(address));
+    change.update.cascaded.extend(plan.reported.iter().filter_map(|(own, _)| address(own)));
     // Parts of composite types and row types last, when the columns that stored them may be gone; and from the end,
     // so that positions hold.
     let (mut parts, others): (Vec<_>, Vec<_>) =
@@ -408,6 +414,7 @@ fn plan_drop(change: &CatalogChange, targets: &[Object]) -> DropPlan {
         | Object::Type(_)
         | Object::Collation(_)
         | Object::Routine(_)
+        | Object::EventTrigger(_)
         | Object::Extension(_) => true,
     });
     order.reverse();

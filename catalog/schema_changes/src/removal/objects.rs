@@ -38,6 +38,7 @@ pub(super) fn remove(change: &mut CatalogChange, object: Object) -> Result<()> {
             table.options.expiration = None;
             change.put_table(table);
         }
+        Object::EventTrigger(oid) => crate::event_trigger::remove(change, oid)?,
         Object::Type(oid) => types::remove_type(change, oid),
         Object::Extension(oid) => extension::remove_extension(change, oid),
         Object::Collation(oid) => remove_collation(change, oid),

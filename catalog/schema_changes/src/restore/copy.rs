@@ -111,6 +111,7 @@ impl<'a> Copier<'a> {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());
         }
         self.all_routines(old, oid)?;
+        self.event_triggers(old, oid)?;
         for table in tables {
             let schema = self.copies[&table.schema];
             self.table(TableDescriptor { database: oid, schema, ..table })?;
@@ -432,6 +433,16 @@ impl<'a> Copier<'a> {
         namespace::alter_database(self.change, new, |database| {
             (database.publications, database.change_log) = (publications, None)
         })
+    }
+
+    /// Those of the database `old`, whose routines have their copies in `new`.
+    fn event_triggers(&mut self, old: Oid, new: Oid) -> Result<()> {
+        let mut triggers = self.source.event_triggers_of(old).to_vec();
+        for own in &mut triggers {
+            (own.oid, own.owner) = (self.allocate(own.oid), self.owner(own.owner));
+            own.function = self.current(own.function);
+        }
+        namespace::alter_database(self.change, new, |database| database.event_triggers = triggers)
     }
 
     /// A table stays only in the publications that are restored with it.

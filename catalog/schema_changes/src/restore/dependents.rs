@@ -168,7 +168,7 @@ impl Copier<'_> {
             // A consumer would get the changes of restored rows, and not the rows.
             Object::Listing(..) => Ok(()),
             // A restore must not start to delete the rows of a table that it leaves in place.
-            Object::Expiration(_) => Ok(()),
+            Object::Expiration(_) | Object::EventTrigger(_) => Ok(()),
             Object::Index(_)
             | Object::Column(..)
             | Object::Attribute(..)

@@ -8,10 +8,12 @@ use crate::dependency::constants::Constants;
 use crate::table::{self, trigger};
 use crate::{
     CatalogChange, CollationChange, DropBehavior, MembershipRules, PublicationChange, TypeChange,
-    collation, describe, grant, namespace, policy, publication, removal, routine, types,
+    collation, describe, event_trigger, grant, namespace, policy, publication, removal, routine,
+    types,
 };
 use catalog::acl::DefaultAcl;
 use catalog::builtin::{BOOTSTRAP_ROLE, roles};
+use catalog::event_trigger::EventTrigger;
 use catalog::extension::ExtensionDescriptor;
 use catalog::{Oid, Result, Rights, Securable};
 use sql_error::{SqlError, sqlstate};
@@ -43,6 +45,9 @@ pub fn reassign_owned(change: &mut CatalogChange, role: Oid, to: Oid) -> Result<
         before.publications_of(change.database).iter().filter(|own| own.owner == role)
     {
         publication::change_publication(change, &PublicationChange::Owner(publication.oid, to))?;
+    }
+    for own in before.event_triggers_of(change.database).iter().filter(|own| own.owner == role) {
+        event_trigger::put(change, EventTrigger { owner: to, ..own.clone() })?;
     }
     for extension in before.extensions_of(change.database).filter(|own| own.owner == role) {
         change.put_extension(ExtensionDescriptor {
@@ -79,6 +84,11 @@ pub fn drop_owned(
         before.publications_of(change.database).iter().filter(|own| roles.contains(&own.owner))
     {
         publication::remove_publication(change, publication.oid)?;
+    }
+    for own in
+        before.event_triggers_of(change.database).iter().filter(|own| roles.contains(&own.owner))
+    {
+        event_trigger::remove(change, own.oid)?;
     }
     membership::revoke_grants_by(change, roles, rules)?;
     removal::drop_securables(change, &owned, roles, behavior)
@@ -123,7 +133,12 @@ pub(super) fn dependents_of_role(change: &CatalogChange, role: Oid) -> Vec<Strin
         let owned = database.publications.iter().filter(|own| own.owner == role);
         owned.map(|own| (database.oid, format!("owner of publication {}", own.name)))
     });
+    let event_triggers = change.catalog.databases().flat_map(|database| {
+        let owned = database.event_triggers.iter().filter(|own| own.owner == role);
+        owned.map(|own| (database.oid, format!("owner of event trigger {}", own.name)))
+    });
     for (database, line) in types
+        .chain(event_triggers)
         .chain(publications)
         .chain(policies)
         .chain(constants)

@@ -22,6 +22,7 @@ pub fn database() -> DatabaseDescriptor {
         connection_limit: -1,
         locale: None,
         publications: Vec::new(),
+        event_triggers: Vec::new(),
         change_log: None,
         results: catalog::FunctionResults::Released,
     }

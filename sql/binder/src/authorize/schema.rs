@@ -42,6 +42,24 @@ impl Authorizer<'_> {
             DdlPlan::Policy(table, _) => self.require_owner(Securable::Relation(*table)),
             DdlPlan::Statistics(change) => self.change_statistics(change),
             DdlPlan::Publication(change) => self.change_publication(change),
+            DdlPlan::EventTrigger(change) => {
+                self.rights.require_superuser("change an event trigger")?;
+                let schema_changes::event_trigger::EventTriggerChange::Alter(own) = change else {
+                    return Ok(());
+                };
+                let is_new_owner = self
+                    .catalog
+                    .event_triggers_of(self.database)
+                    .iter()
+                    .any(|was| was.oid == own.oid && was.owner != own.owner);
+                if is_new_owner && !self.catalog.role(own.owner).is_some_and(|role| role.superuser)
+                {
+                    return Err(super::denied(
+                        "the owner of an event trigger must be a superuser".to_owned(),
+                    ));
+                }
+                Ok(())
+            }
             DdlPlan::AttachIndex { parent, index } => [parent, index]
                 .into_iter()
                 .try_for_each(|own| self.require_owner(Securable::Relation(*own))),
@@ -403,6 +421,9 @@ impl Authorizer<'_> {
             }
             CommentTarget::Collation(oid) => return self.require_collation_owner(oid),
             CommentTarget::Publication(oid) => return self.require_publication_owner(oid),
+            CommentTarget::EventTrigger(_) => {
+                return self.rights.require_superuser("comment on an event trigger");
+            }
             CommentTarget::Extension(oid) => return self.require_extension_owner(oid),
             CommentTarget::Database(oid) => Securable::Database(oid),
             CommentTarget::Schema(oid) => Securable::Schema(oid),

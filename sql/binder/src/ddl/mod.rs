@@ -7,6 +7,7 @@ mod aggregate;
 mod alter;
 mod collation;
 mod database;
+mod event_trigger;
 mod extension;
 mod grant;
 mod index;
@@ -102,6 +103,7 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
         Stmt::Policy(on, action) => policy_statement(binder, on, action),
         Stmt::Statistics(stmt) => statistics_statement(binder, stmt),
         Stmt::Publication(stmt) => publication_statement(binder, stmt),
+        Stmt::EventTrigger(stmt) => event_trigger::event_trigger_statement(binder, stmt),
         Stmt::AttachIndex { parent, index } => attach_index(binder, parent, index),
         Stmt::Type(stmt) => type_statement(binder, stmt),
         Stmt::Collation(stmt) => collation_statement(binder, stmt),
@@ -383,6 +385,9 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
             CommentTarget::Constraint(check.oid)
         }
         CommentOn::Collation(name) => CommentTarget::Collation(find_collation(binder, name)?.oid),
+        CommentOn::EventTrigger(name) => {
+            CommentTarget::EventTrigger(event_trigger::event_trigger_named(binder, name)?.oid)
+        }
         CommentOn::Publication(name) => CommentTarget::Publication(publication_oid(binder, name)?),
         CommentOn::Extension(name) => CommentTarget::Extension(extension_oid(binder, name)?),
         CommentOn::Routine(routine) => {

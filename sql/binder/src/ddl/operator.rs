@@ -252,7 +252,10 @@ fn implementing_function(
     }
     match defined {
         Some(own)
-            if own.kind == RoutineKind::Function && !own.returns_set && !own.returns_trigger() =>
+            if own.kind == RoutineKind::Function
+                && !own.returns_set
+                && !own.returns_trigger()
+                && !own.returns_event_trigger() =>
         {
             Ok((FunctionRef::Routine(own.oid), own.returns.clone()))
         }

@@ -189,9 +189,6 @@ pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
     }
     match trigger_name(&routine.returns) {
         Some(name) if is_sql => Err(invalid(format!("SQL functions cannot return type {name}"))),
-        Some(_) if !routine.returns_trigger() => {
-            Err(SqlError::unsupported("an event trigger function"))
-        }
         Some(_) if routine.inputs().next().is_some() => {
             Err(invalid("trigger functions cannot have declared arguments")
                 .with_hint("Read the trigger's arguments from TG_ARGV."))

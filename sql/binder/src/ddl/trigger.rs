@@ -107,7 +107,7 @@ fn new_trigger(
     })
 }
 
-fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result<FunctionRef> {
+pub(super) fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result<FunctionRef> {
     if name.schema().is_none_or(|schema| schema == "pg_catalog")
         && BUILT_IN_FUNCTIONS.iter().any(|(own, _)| *own == name.name())
     {

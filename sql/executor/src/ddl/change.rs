@@ -144,6 +144,9 @@ pub(super) fn apply(
         DdlPlan::Publication(own) => {
             publication::change_publication(change, own)?;
         }
+        DdlPlan::EventTrigger(own) => {
+            schema_changes::event_trigger::change_event_trigger(change, own)?
+        }
         DdlPlan::Statistics(own) => {
             statistics::change_statistics(change, own)?;
         }
@@ -687,7 +690,7 @@ fn alter_placement(
 }
 
 /// Class OIDs of PostgreSQL's catalogs.
-fn comment_key(target: &CommentTarget) -> CommentKey {
+pub(super) fn comment_key(target: &CommentTarget) -> CommentKey {
     let (class, object, sub) = match target {
         CommentTarget::Relation(oid) => (1259, *oid, 0),
         CommentTarget::Column { relation, attnum } => (1259, *relation, i32::from(*attnum)),
@@ -697,6 +700,7 @@ fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::Role(oid) => (1260, *oid, 0),
         CommentTarget::Type(oid) => (1247, *oid, 0),
         CommentTarget::Publication(oid) => (catalog::builtin::class::PUBLICATION, *oid, 0),
+        CommentTarget::EventTrigger(oid) => (catalog::builtin::class::EVENT_TRIGGER, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
         CommentTarget::Collation(oid) => (3456, *oid, 0),
         CommentTarget::Routine(oid) => (1255, *oid, 0),

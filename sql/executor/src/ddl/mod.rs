@@ -10,6 +10,7 @@
 //! converted.rs  copy restored tables whose values name objects by OID
 //! template.rs   copies the contents of a template database
 //! programs.rs   routines, triggers and policies
+//! events.rs     what event triggers learn of a change
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the changed records are written; what was dropped is on record with it, and the store
 //!               erases that when nobody reads by the old one any more
@@ -20,6 +21,7 @@
 mod change;
 mod converted;
 mod data;
+pub mod events;
 mod expiry;
 mod index_build;
 mod index_check;

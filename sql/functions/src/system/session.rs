@@ -154,6 +154,23 @@ fn register_server(r: &mut Registry) {
         Ok(Datum::Int4(call.ctx.facts.trigger_depth() as i32))
     });
     r.strict("pg_jit_available() bool", |_, _| Ok(Datum::Bool(false)));
+    let columns = "classid oid, objid oid, objsubid int4, command_tag text, object_type text, schema_name text, \
+        object_identity text, in_extension bool, command text";
+    r.set_of("pg_event_trigger_ddl_commands() record", columns, |_, call| {
+        let rows = call.ctx.facts.event_rows("ddl_command_end");
+        rows.ok_or_else(|| outside_event_trigger("pg_event_trigger_ddl_commands", "an"))
+    });
+    let columns = "classid oid, objid oid, objsubid int4, original bool, normal bool, is_temporary bool, object_type text, \
+        schema_name text, object_name text, object_identity text, address_names text[], address_args text[]";
+    r.set_of("pg_event_trigger_dropped_objects() record", columns, |_, call| {
+        let rows = call.ctx.facts.event_rows("sql_drop").filter(|rows| !rows.is_empty());
+        rows.ok_or_else(|| outside_event_trigger("pg_event_trigger_dropped_objects", "a sql_drop"))
+    });
+}
+
+fn outside_event_trigger(function: &str, kind: &str) -> sql_error::SqlError {
+    let message = format!("{function}() can only be called in {kind} event trigger function");
+    sql_error::SqlError::new("39P03", message)
 }
 
 fn register_actions(r: &mut Registry) {

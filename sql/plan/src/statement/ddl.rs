@@ -103,6 +103,7 @@ pub enum DdlPlan {
     Policy(Oid, PolicyChange),
     Statistics(StatisticsChange),
     Publication(schema_changes::PublicationChange),
+    EventTrigger(schema_changes::event_trigger::EventTriggerChange),
     AttachIndex {
         parent: Oid,
         index: Oid,
@@ -516,6 +517,7 @@ pub enum CommentTarget {
     Type(Oid),
     Extension(Oid),
     Publication(Oid),
+    EventTrigger(Oid),
     Collation(Oid),
     Routine(Oid),
     Trigger {

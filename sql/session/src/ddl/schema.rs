@@ -13,6 +13,7 @@ use crate::state::own_catalog::OwnCatalog;
 use crate::state::transaction::Block;
 use crate::transaction::begin::snapshot_schema;
 use catalog::{Catalog, TableDescriptor, difference};
+use executor::ddl::events::{DdlReport, event_tag};
 use executor::ddl::{self, SchemaChange};
 use executor::execution::ExecContext;
 use executor::write::fire_truncate;
@@ -45,6 +46,7 @@ pub(super) async fn execute(
     session: &mut Session,
     begun: &BegunDdl,
     LockedChange { change, named, keys }: LockedChange,
+    mut report: Option<&mut DdlReport>,
 ) -> SqlResult<String> {
     let (plan, planned, ctx) = (begun.statement()?, &begun.plan.planned, &begun.ctx);
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
@@ -54,6 +56,9 @@ pub(super) async fn execute(
     refuse_pending_events(planned.tag.0, &changed, ctx)?;
     let mut truncated = truncated_tables(plan, &named, &changed, ctx);
     truncated.iter_mut().for_each(|table| table.is_trusted &= !session.is_subscriber);
+    if let Some((report, tag)) = report.as_deref_mut().zip(event_tag(plan, planned)) {
+        report.add(plan, tag, &change, ctx)?;
+    }
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
     let work = carry_out(session, change, &truncated, ctx).await?;
@@ -112,7 +117,14 @@ pub(super) async fn execute(
                 ));
             }
             for element in elements {
-                Box::pin(execute_in_schema(session, element, name, owner.is_some())).await?;
+                Box::pin(execute_in_schema(
+                    session,
+                    element,
+                    name,
+                    owner.is_some(),
+                    report.as_deref_mut(),
+                ))
+                .await?;
             }
             Ok(planned.tag.0.to_owned())
         }
@@ -345,6 +357,7 @@ async fn execute_in_schema(
     statement: &syntax::Statement,
     schema: &str,
     as_owner: bool,
+    report: Option<&mut DdlReport>,
 ) -> SqlResult<()> {
     let catalog = session.catalog().await?;
     let mut schemas = vec![schema.to_owned()];
@@ -355,16 +368,20 @@ async fn execute_in_schema(
         changed.identity.actor.role = schema.owner;
     }
     session.effective = Arc::new(changed);
-    let result = execute_element(session, statement).await;
+    let result = execute_element(session, statement, report).await;
     session.effective = before;
     result
 }
 
-async fn execute_element(session: &mut Session, parsed: &syntax::Statement) -> SqlResult<()> {
+async fn execute_element(
+    session: &mut Session,
+    parsed: &syntax::Statement,
+    report: Option<&mut DdlReport>,
+) -> SqlResult<()> {
     let source = Source { parsed, prepared: None };
     let begun = schema_locks::plan_ddl(session, source, &Arc::from([])).await?;
     if !matches!(begun.plan.planned.plan, Plan::Ddl(_)) {
         return Err(SqlError::unsupported("this statement in CREATE SCHEMA"));
     }
-    schema_locks::run_ddl(session, begun, source).await.map(drop)
+    schema_locks::run_ddl(session, begun, source, report).await.map(drop)
 }

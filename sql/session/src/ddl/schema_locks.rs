@@ -163,10 +163,11 @@ async fn catalog_for_ddl(session: &mut Session, kv: &dyn KvTransaction) -> SqlRe
 }
 
 /// Runs a statement, which is planned again while its locks require that. Returns its tag.
-pub(crate) async fn run_ddl(
+pub(super) async fn run_ddl(
     session: &mut Session,
     mut begun: BegunDdl,
     source: Source<'_>,
+    report: Option<&mut ddl::events::DdlReport>,
 ) -> SqlResult<String> {
     let mut earlier = EarlierRounds::default();
     session.index_job = None;
@@ -174,7 +175,7 @@ pub(crate) async fn run_ddl(
         schema::refuse_unless_allowed(session, &begun)?;
         if let Some(locked) = Box::pin(lock_change(session, &begun, &mut earlier)).await? {
             let indexed = locked.change.indexed_tables();
-            return match Box::pin(schema::execute(session, &begun, locked)).await {
+            return match Box::pin(schema::execute(session, &begun, locked, report)).await {
                 Err(error) if error.sqlstate.starts_with("23") => {
                     let lost = Box::pin(find_taken_index_id(session, &begun, &indexed)).await;
                     Err(lost.unwrap_or(error))

@@ -150,6 +150,13 @@ impl SessionFacts for Facts {
         self.call_blocking(routine, args)
     }
 
+    fn event_rows(&self, event: &str) -> Option<Vec<Vec<Datum>>> {
+        let firing = self.core.firing_event.lock();
+        firing
+            .as_ref()
+            .map(|own| if own.event.name() == event { own.rows.clone() } else { Vec::new() })
+    }
+
     fn trigger_depth(&self) -> u32 {
         self.core.trigger_depth.load(std::sync::atomic::Ordering::Relaxed)
     }

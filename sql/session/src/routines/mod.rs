@@ -138,6 +138,27 @@ pub(crate) async fn run_procedural(
     }
 }
 
+/// `variables` are TG_EVENT and TG_TAG.
+pub(crate) async fn fire_event_trigger(
+    session: &mut Session,
+    function: Oid,
+    variables: [&str; 2],
+) -> SqlResult<()> {
+    let catalog = session.catalog().await?;
+    let routine = find(&catalog, function)?;
+    session.txn.note_definition(function);
+    let origin =
+        Origin::Command { deadline: session.limits().statement, may_end_transaction: false };
+    let mut body = Body::enter(session, Some(routine), origin)?;
+    let Program::Plpgsql(program) = body.program(routine, Variant::Trigger(0, Arc::default()))?
+    else {
+        return Err(SqlError::internal("an event trigger has a function in language SQL"));
+    };
+    run_body(Box::pin(plpgsql::call(&program, &variables.map(Datum::text), &mut body)))
+        .await
+        .map(drop)
+}
+
 /// Checks the body of a routine that the transaction has just defined, unless `check_function_bodies` is off.
 pub(crate) async fn validate_routine(session: &mut Session, oid: Oid) -> SqlResult<()> {
     let catalog = session.catalog().await?;

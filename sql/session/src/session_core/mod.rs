@@ -66,6 +66,7 @@ pub struct SessionCore {
     pub(crate) lent: Mutex<Option<Box<dyn std::any::Any + Send>>>,
     /// How many triggers are running within each other.
     pub(crate) trigger_depth: AtomicU32,
+    pub(crate) firing_event: Mutex<Option<FiringEvent>>,
     /// Counts the statements of routines that may have written.
     pub(crate) nested_writes: AtomicU64,
     /// Set while a client's statement runs under `statement_timeout`.
@@ -144,6 +145,12 @@ pub struct Activity {
     pub state_change: i64,
 }
 
+/// The event whose triggers are running, with the rows that they can ask for.
+pub(crate) struct FiringEvent {
+    pub event: catalog::event_trigger::DdlEvent,
+    pub rows: Vec<sql_base::Row>,
+}
+
 impl SessionCore {
     pub(crate) fn new(
         pid: i32,
@@ -177,6 +184,7 @@ impl SessionCore {
             current_rows: CurrentRows::default(),
             lent: Mutex::default(),
             trigger_depth: AtomicU32::new(0),
+            firing_event: Mutex::default(),
             nested_writes: AtomicU64::new(0),
             deadline: Deadline::at(None),
             cancelled: AtomicBool::new(false),

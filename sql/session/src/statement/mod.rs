@@ -36,7 +36,7 @@ mod unavailable;
 use crate::commands::jobs::job_command;
 use crate::commands::{command, cursor, ranges};
 use crate::ddl::schema_locks::{self, Source};
-use crate::ddl::{online_index, schema};
+use crate::ddl::{event_triggers, online_index, schema};
 use crate::planning::{self, describe};
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
@@ -260,7 +260,7 @@ impl Session {
         let outcome = if let (Plan::Ddl(statement), Some(begun)) = (&plan.planned.plan, ddl) {
             tokio::select! {
                 biased;
-                result = Box::pin(schema_locks::run_ddl(self, *begun, Source::of(prepared)?)) => {
+                result = Box::pin(event_triggers::run_command(self, *begun, Source::of(prepared)?)) => {
                     let tag = result?;
                     if !statement.is_local() {
                         schema::audit_at_commit(self, statement, prepared);

@@ -3,6 +3,7 @@
 //! `pos` is a byte offset into the statement's own text.
 
 mod ddl;
+mod event_triggers;
 mod expr;
 mod parsed;
 mod publications;
@@ -15,6 +16,7 @@ mod triggers;
 mod types;
 
 pub use ddl::*;
+pub use event_triggers::*;
 pub use expr::*;
 pub use parsed::*;
 pub use publications::*;

@@ -180,6 +180,7 @@ pub enum Stmt {
     },
     Job(JobStmt),
     Publication(super::PublicationStmt),
+    EventTrigger(super::EventTriggerStmt),
     /// The only statement on a subscription that needs binding.
     SubscriptionOwner(String, RoleSpec),
     Restore(Box<RestoreStmt>),
@@ -350,6 +351,7 @@ pub enum CommentOn {
     DomainConstraint { name: Ident, domain: ObjectName },
     Extension(Ident),
     Publication(Ident),
+    EventTrigger(Ident),
     Collation(ObjectName),
     Routine(super::RoutineRef),
     Trigger(super::NameOnTable),

@@ -49,7 +49,7 @@ impl Parser<'_> {
             "foreign" => self.unsupported("ALTER FOREIGN TABLE"),
             "collation" => self.alter_collation(),
             "conversion" => self.unsupported("ALTER CONVERSION"),
-            "event" => self.unsupported("ALTER EVENT TRIGGER"),
+            "event" => self.alter_event_trigger(),
             "rule" => self.unsupported("ALTER RULE"),
             "server" => self.unsupported("ALTER SERVER"),
             "text" => self.unsupported("ALTER TEXT SEARCH"),

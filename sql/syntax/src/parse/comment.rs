@@ -22,6 +22,8 @@ impl Parser<'_> {
             CommentOn::Extension(self.name()?)
         } else if self.accept_word("publication") {
             CommentOn::Publication(self.name()?)
+        } else if self.accept_words(&["event", "trigger"]) {
+            CommentOn::EventTrigger(self.name()?)
         } else if self.accept_word("collation") {
             CommentOn::Collation(self.object_name()?)
         } else if let Some(class) = self.routine_class() {

@@ -49,7 +49,7 @@ impl Parser<'_> {
             "materialized" => self.create_materialized_view(),
             "function" | "procedure" => self.create_routine(or_replace),
             "trigger" | "constraint" => self.create_trigger(or_replace),
-            "event" => self.unsupported("CREATE EVENT TRIGGER"),
+            "event" => self.create_event_trigger(),
             "type" => self.create_type(),
             "domain" => self.create_domain(),
             "extension" => self.create_extension(),

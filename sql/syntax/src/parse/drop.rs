@@ -39,6 +39,9 @@ impl Parser<'_> {
         if self.accept_word("publication") {
             return self.drop_publications();
         }
+        if self.accept_words(&["event", "trigger"]) {
+            return self.drop_event_triggers();
+        }
         if self.accept_word("subscription") {
             return self.drop_subscription();
         }
@@ -87,10 +90,9 @@ impl Parser<'_> {
 
     fn drop_other(&mut self) -> Result<Stmt> {
         // No object of these kinds can exist, and scripts that clean up name them.
-        let absent: [(&[&str], &str); 5] = [
+        let absent: [(&[&str], &str); 4] = [
             (&["rule"], "DROP RULE"),
             (&["server"], "DROP SERVER"),
-            (&["event", "trigger"], "DROP EVENT TRIGGER"),
             (&["foreign", "table"], "DROP FOREIGN TABLE"),
             (&["foreign", "data", "wrapper"], "DROP FOREIGN DATA WRAPPER"),
         ];
@@ -112,7 +114,6 @@ impl Parser<'_> {
             ("tablespace", "DROP TABLESPACE"),
             ("access", "DROP ACCESS METHOD"),
             ("conversion", "DROP CONVERSION"),
-            ("event", "DROP EVENT TRIGGER"),
             ("foreign", "DROP FOREIGN TABLE"),
             ("language", "DROP LANGUAGE"),
             ("server", "DROP SERVER"),

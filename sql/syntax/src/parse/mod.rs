@@ -32,6 +32,7 @@ mod cursor;
 mod defined_types;
 mod dml;
 mod drop;
+mod event_triggers;
 mod expr;
 mod grant;
 mod jobs;
