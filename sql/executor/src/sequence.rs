@@ -19,12 +19,12 @@ use core_domain::kv::Run;
 use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
-    KvReads, KvResult, KvStore, KvTransaction, ReadAt, RoundTrips, StatementMode, Timestamp,
-    TxnOptions, WaitPolicy,
+    KvReads, KvResult, KvStore, KvTransaction, LockMode, ReadAt, RoundTrips, Span, StatementMode,
+    Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::Mutex;
 use resets::{LockedSequence, Reset, Resets};
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,6 +40,8 @@ const SLOW_FETCH: Duration = Duration::from_millis(50);
 const PROVISIONAL_WAIT_MAX: Duration = Duration::from_millis(100);
 /// After such a wait in vain, provisional writes check no block for so long.
 const PROVISIONAL_PAUSE: Duration = Duration::from_secs(2);
+/// How long a transaction of this module waits for a sequence's lock. Then the caller's transaction waits instead.
+const LOCK_WAIT_MAX: Duration = Duration::from_millis(250);
 
 pub struct Sequences {
     kv: Arc<dyn KvStore>,
@@ -195,6 +197,15 @@ impl Sequences {
     /// The next value, fetching a block if there is none. `None` if the sequence is not committed yet.
     pub async fn next(
         &self,
+        txn: &dyn KvTransaction,
+        sequence: &Arc<SequenceDescriptor>,
+        is_provisional: bool,
+    ) -> SqlResult<Option<Taken>> {
+        Ok(apart_from(txn, sequence, || self.try_next(sequence, is_provisional)).await?.flatten())
+    }
+
+    async fn try_next(
+        &self,
         sequence: &Arc<SequenceDescriptor>,
         is_provisional: bool,
     ) -> SqlResult<Option<Taken>> {
@@ -261,7 +272,7 @@ impl Sequences {
             own.rollback().await;
             return Ok(Fetched::Absent);
         }
-        let locked = lock(&*own, sequence).await?;
+        let locked = lock_briefly(&*own, sequence).await?;
         let Some(state) = locked.state else {
             own.rollback().await;
             return Ok(Fetched::Absent);
@@ -292,9 +303,22 @@ impl Sequences {
         reset: Reset,
     ) -> SqlResult<()> {
         check_bounds(sequence, state.last_value)?;
-        if is_own {
-            return Ok(lock(txn, sequence).await?.reset(state, reset)?);
+        if is_own
+            || apart_from(txn, sequence, || self.try_set(sequence, state, reset)).await?
+                != Some(true)
+        {
+            lock(txn, sequence).await?.reset(state, reset)?;
         }
+        Ok(())
+    }
+
+    /// False if the sequence is not committed yet.
+    async fn try_set(
+        &self,
+        sequence: &SequenceDescriptor,
+        state: SequenceState,
+        reset: Reset,
+    ) -> SqlResult<bool> {
         let key = sequence.key();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
@@ -303,9 +327,9 @@ impl Sequences {
             own.begin_statement(StatementMode::Strong).await?;
             if own.get(&key, ReadAt::Latest).await?.is_none() {
                 own.rollback().await;
-                return Ok(lock(txn, sequence).await?.reset(state, reset)?);
+                return Ok(false);
             }
-            lock(&*own, sequence).await?.reset(state, reset)?;
+            lock_briefly(&*own, sequence).await?.reset(state, reset)?;
             match own.commit().await {
                 Ok(_) => break,
                 Err(error) if error.is_retryable() => continue,
@@ -313,7 +337,7 @@ impl Sequences {
             }
         }
         self.blocks.lock().remove(&sequence.oid);
-        Ok(())
+        Ok(true)
     }
 
     /// As [`state`](Self::state); `None` before the first value.
@@ -381,6 +405,33 @@ async fn lock<'t>(
     sequence: &SequenceDescriptor,
 ) -> SqlResult<LockedSequence<'t>> {
     LockedSequence::lock(txn, sequence.oid, sequence.key(), WaitPolicy::Wait(None)).await
+}
+
+async fn lock_briefly<'t>(
+    txn: &'t dyn KvTransaction,
+    sequence: &SequenceDescriptor,
+) -> SqlResult<LockedSequence<'t>> {
+    LockedSequence::lock(txn, sequence.oid, sequence.key(), WaitPolicy::Wait(Some(LOCK_WAIT_MAX)))
+        .await
+}
+
+/// Runs `work`, which uses [`lock_briefly`] in a transaction of its own, on behalf of `txn`. A long wait, as for an open ALTER
+/// SEQUENCE, becomes one of `txn`, so that deadlocks through it are found. `None`: `txn` itself has changed the sequence.
+async fn apart_from<T, F: Future<Output = SqlResult<T>>>(
+    txn: &dyn KvTransaction,
+    sequence: &SequenceDescriptor,
+    work: impl Fn() -> F,
+) -> SqlResult<Option<T>> {
+    loop {
+        match work().await {
+            Err(error) if error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE => {}
+            done => return done.map(Some),
+        }
+        if txn.may_have_written(&Span::prefix(sequence.key())) {
+            return Ok(None);
+        }
+        txn.claim(&[sequence.key()], LockMode::Unchanged, WaitPolicy::Wait(None)).await?;
+    }
 }
 
 fn check_bounds(sequence: &SequenceDescriptor, value: i64) -> SqlResult<()> {

@@ -325,14 +325,14 @@ async fn carry_out(
     let old = ctx.catalog.clone();
     let new = update.catalog.clone();
     // Everything below sees the new catalog.
-    let ctx = Arc::new(ctx.with_catalog(new.clone(), &update.new_sequences));
+    let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
+    let ctx = Arc::new(ctx.with_catalog(new.clone(), &changed_sequences));
     for oid in &update.new_sequences {
         if let Some(sequence) = new.sequence(*oid) {
             let state = SequenceState::initial(sequence);
             ctx.txn.put(sequence.key(), state.encode())?;
         }
     }
-    let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
     let kv = &*ctx.host.shared().kv;
     for sequence in more.altered_sequences.iter().filter_map(|oid| old.sequence(*oid)) {
         if ordered::can_order(kv, sequence) {

@@ -5,13 +5,13 @@
 //! brings the schema epoch. If that has advanced, the node reads the resets again before it uses the values.
 
 use super::resets::{self, LockedSequence, Resets};
-use super::{BLOCK, BLOCK_MAX, Fetched, Origin, Sequences, Taken};
+use super::{BLOCK, BLOCK_MAX, Fetched, Origin, Sequences, Taken, apart_from};
 use catalog::SequenceDescriptor;
 use catalog::keys::SequenceState;
 use core_domain::kv::{Counter, CounterCall, CounterOp, Run};
 use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
-use core_domain::{KvResult, KvStore, Timestamp};
+use core_domain::{KvResult, KvStore, KvTransaction, Timestamp};
 use sql_error::SqlResult;
 use std::sync::Arc;
 
@@ -90,6 +90,18 @@ impl Sequences {
     /// # Errors
     /// 2200H at the end of the sequence; 58030 without an oracle.
     pub async fn reserve(
+        &self,
+        txn: &dyn KvTransaction,
+        sequence: &SequenceDescriptor,
+        size: u64,
+        by_quorum: bool,
+    ) -> SqlResult<Option<Reservation>> {
+        Ok(apart_from(txn, sequence, || self.try_reserve(sequence, size, by_quorum))
+            .await?
+            .flatten())
+    }
+
+    async fn try_reserve(
         &self,
         sequence: &SequenceDescriptor,
         size: u64,

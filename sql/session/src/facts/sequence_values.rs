@@ -59,7 +59,8 @@ impl Facts {
         }
         let reserves = self.runs_at_once && (by_quorum || self.server.kv.are_counters_remote());
         let size = if reserves { self.core.reservation_size(sequence.oid) } else { 1 };
-        let reserved = self.wait_for_values(sequences.reserve(sequence, size, by_quorum))?;
+        let reserved =
+            self.wait_for_values(sequences.reserve(&*self.txn, sequence, size, by_quorum))?;
         let Some(mut reservation) = reserved else { return Ok(None) };
         let taken = reservation.take();
         if reserves {
@@ -79,7 +80,7 @@ impl Facts {
         let sequences = &self.server.sequences;
         match self.core.take_value(sequences, sequence, Source::Node, &*self.txn) {
             Some(taken) => Ok(Some(taken)),
-            None => self.wait_for_values(sequences.next(sequence, is_provisional)),
+            None => self.wait_for_values(sequences.next(&*self.txn, sequence, is_provisional)),
         }
     }
 

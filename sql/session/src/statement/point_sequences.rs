@@ -33,7 +33,7 @@ pub(super) async fn reserve_values(
         plan.authority.authorize_nextval(*oid, &plan.catalog).ok()?;
         match core.source_of(sequence, order, &*server.kv, &*ctx.txn) {
             Source::Oracle { by_quorum } => {
-                Some(server.sequences.reserve(sequence, *calls, by_quorum))
+                Some(server.sequences.reserve(&*ctx.txn, sequence, *calls, by_quorum))
             }
             Source::Node => None,
         }
