@@ -25,7 +25,7 @@ const NUMBER_TAG: u8 = 1;
 const KEY_TAG: u8 = 2;
 
 /// A row's key.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place<'a> {
     /// One value, whose payload is that of this positive integer.
     Number(i64),
@@ -87,6 +87,16 @@ pub fn matches(a: &[u8], b: &[u8]) -> bool {
     split(a).zip(split(b)).is_some_and(|((a, version_a), (b, version_b))| {
         a == b && (version_a == version_b || version_a.max(version_b) == ANY_VERSION)
     })
+}
+
+/// An order in which the values that may [match](matches()) are equal.
+pub fn compare_places(a: &[u8], b: &[u8]) -> std::cmp::Ordering {
+    split(a).map(|own| own.0).cmp(&split(b).map(|own| own.0))
+}
+
+/// Whether it stands for every version of a row.
+pub fn lacks_version(tid: &[u8]) -> bool {
+    split(tid).is_some_and(|(_, version)| version == ANY_VERSION)
 }
 
 /// Whether any bytes from a client are safe to read as a value of `ty`.

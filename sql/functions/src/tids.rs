@@ -4,7 +4,8 @@ use datum::{ArrayValue, Datum, SqlType, tid};
 use expr::Result;
 use expr::registry::Registry;
 use sql_error::{SqlError, sqlstate};
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::sync::{Arc, Weak};
 
 pub(crate) fn register(r: &mut Registry) {
     r.strict("tid_of_key(any...) tid", |args, _| Ok(tid::of_key(args)));
@@ -22,15 +23,25 @@ pub(crate) fn register(r: &mut Registry) {
         Ok(Datum::Bool(tid::matches(bytes(&args[0])?, bytes(&args[1])?)))
     });
     r.strict("tid_matches_any(tid, tid[]) bool", |args, _| {
-        let (row, mut is_found) = (bytes(&args[0])?, Datum::Bool(false));
-        for item in args[1].as_array().iter().flat_map(|array| &array.items) {
-            match item {
-                Datum::Null => is_found = Datum::Null,
-                _ if tid::matches(row, bytes(item)?) => return Ok(Datum::Bool(true)),
-                _ => {}
-            }
+        let (Datum::Array(array), row) = (&args[1], bytes(&args[0])?) else {
+            return Ok(Datum::Null);
+        };
+        SORTED.with_borrow_mut(|sorted| Ok(sorted.of(array)?.find(array, row)))
+    });
+    // The last argument says whether the `ctid` that it is compared with has a version.
+    r.strict("tid_comparable(tid, bool) tid", |args, call| {
+        let value = bytes(&args[0])?;
+        if call.ctx.types.is_upgrading {
+            place(&args[0])
+        } else if args[1].as_bool() != Some(true) {
+            Ok(tid::with_version(value, 0).unwrap_or_else(|| args[0].clone()))
+        } else if tid::lacks_version(value) {
+            let message = "NOT IN cannot compare ctid with a value that has no version";
+            Err(SqlError::new(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+                .with_hint("Use NOT EXISTS."))
+        } else {
+            Ok(args[0].clone())
         }
-        Ok(is_found)
     });
     // The last argument gives the type.
     r.lenient("tid_key(tid, int4, anyelement) anyelement", |args, call| {
@@ -40,6 +51,46 @@ pub(crate) fn register(r: &mut Registry) {
         let ty = call.arg_type(2);
         mapped(&args[0], ty.clone(), |item| key_part(item, &args[1], ty))
     });
+}
+
+thread_local! {
+    /// The rows of a scan are all compared with one array.
+    static SORTED: RefCell<Sorted> = RefCell::default();
+}
+
+/// The positions of an array's values, in the order of their places.
+#[derive(Default)]
+struct Sorted {
+    array: Weak<ArrayValue>,
+    positions: Vec<u32>,
+}
+
+impl Sorted {
+    fn of(&mut self, array: &Arc<ArrayValue>) -> Result<&Self> {
+        if self.array.as_ptr() != Arc::as_ptr(array) {
+            let values = (0..).zip(&array.items).filter(|(_, item)| !item.is_null());
+            let mut values: Vec<(u32, &[u8])> =
+                values.map(|(at, item)| Ok((at, bytes(item)?))).collect::<Result<_>>()?;
+            values.sort_unstable_by(|a, b| tid::compare_places(a.1, b.1));
+            let positions = values.iter().map(|(at, _)| *at).collect();
+            *self = Self { array: Arc::downgrade(array), positions };
+        }
+        Ok(self)
+    }
+
+    fn find(&self, array: &ArrayValue, row: &[u8]) -> Datum {
+        let value = |at: &u32| bytes(&array.items[*at as usize]).unwrap_or_default();
+        let first =
+            self.positions.partition_point(|at| tid::compare_places(value(at), row).is_lt());
+        let same_place = self.positions[first..].iter().map(value);
+        let is_found = (same_place.take_while(|own| tid::compare_places(own, row).is_eq()))
+            .any(|own| tid::matches(own, row));
+        if is_found || self.positions.len() == array.items.len() {
+            Datum::Bool(is_found)
+        } else {
+            Datum::Null
+        }
+    }
 }
 
 /// # Errors

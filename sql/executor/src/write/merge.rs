@@ -148,6 +148,10 @@ impl<'a> Merge<'a, '_> {
         for Target { key, old, lineage, has_changed, .. } in chunk {
             let Some(mut joined) = self.matched.remove(&key) else { continue };
             if has_changed {
+                if let Some(at) = self.op.xmin {
+                    let xmin = Box::pin(super::stored_xmin(ctx, leaf, &key)).await?;
+                    targets::renew_xmin(&mut joined[at..=at], Datum::Oid(xmin))?;
+                }
                 let Some(again) = self.ask_again(&joined, Some(&old)).await? else {
                     passed_over.push(key);
                     continue;
@@ -201,6 +205,9 @@ impl<'a> Merge<'a, '_> {
     ) -> SqlResult<()> {
         if self.plan.returning.is_some() {
             self.op.partition.into_iter().for_each(|at| joined[at] = Datum::Oid(leaf));
+            if let (Some(at), Some(_)) = (self.op.xmin, versions[1]) {
+                joined[at] = super::own_xmin(self.modifier.ctx);
+            }
             joined.insert(0, Datum::text(action));
         }
         self.written.add(self.plan, versions, &joined, self.modifier).await

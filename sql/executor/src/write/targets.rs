@@ -628,11 +628,11 @@ impl Targets<'_> {
     }
 }
 
-/// Puts a changed row's `xmin` into both of its places at the start of `row`.
+/// Puts a changed row's `xmin` into its one or two places at the start of `row`.
 ///
 /// # Errors
 /// 40001 if the row's `ctid` would not show the change.
-fn renew_xmin(row: &mut [Datum], xmin: Datum) -> SqlResult<()> {
+pub(super) fn renew_xmin(row: &mut [Datum], xmin: Datum) -> SqlResult<()> {
     if let (Datum::Oid(old), Datum::Oid(new)) = (&row[0], &xmin)
         && old != new
         && datum::tid::version(*old) == datum::tid::version(*new)
@@ -642,7 +642,7 @@ fn renew_xmin(row: &mut [Datum], xmin: Datum) -> SqlResult<()> {
         error.retryable = true;
         return Err(error);
     }
-    row[..2].fill(xmin);
+    row.iter_mut().take(2).for_each(|place| *place = xmin.clone());
     Ok(())
 }
 

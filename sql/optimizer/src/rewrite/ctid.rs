@@ -41,8 +41,11 @@ fn compared(condition: &Expr) -> Option<(&Expr, Wanted, bool)> {
     match condition {
         Expr::InList { equal, arg, list, negated, .. } if equal.def.name == "=" => {
             place_of(arg)?;
-            let array =
-                Expr::Array { elements: list.clone(), ty: SqlType::array_of(SqlType::Tid).into() };
+            let ty = SqlType::array_of(SqlType::Tid).into();
+            let array = match list.iter().map(|own| own.as_const().cloned()).collect() {
+                Some(values) => Expr::Const(datum::Datum::array(SqlType::Tid, values), ty),
+                None => Expr::Array { elements: list.clone(), ty },
+            };
             Some((arg, Wanted::AnyOf(array), *negated))
         }
         Expr::AnyAll { op, left, array, all } if op.def.name == if *all { "<>" } else { "=" } => {

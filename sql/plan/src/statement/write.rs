@@ -303,6 +303,8 @@ pub struct MergeOp {
     pub partition: Option<usize>,
     /// If rows of the target may have no source row: a column that is NULL only then.
     pub source_mark: Option<usize>,
+    /// The last column of `target_row`, if that is the row's `xmin`.
+    pub xmin: Option<usize>,
     /// The column with the row's position in `actions`; NULL if no WHEN clause applies.
     pub choice: usize,
     pub actions: Vec<MergeAction>,

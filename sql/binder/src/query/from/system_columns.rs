@@ -32,7 +32,9 @@ pub(crate) enum ScanUse {
     Lock,
     /// UPDATE and DELETE of the table itself.
     Change,
-    /// MERGE, and changes through a view. They cannot read `xmin`.
+    /// MERGE into the table itself. Its `xmin` comes last.
+    Merge,
+    /// Changes through a view. They cannot read `xmin`.
     ChangeWithoutXmin,
 }
 
@@ -67,6 +69,9 @@ pub(crate) fn scanned(
     let has_xmin = (has_ctid || is_mentioned(binder, table, "xmin"))
         && usage != ScanUse::ChangeWithoutXmin
         && !(usage == ScanUse::Lock && table.covers_others());
+    if has_ctid && !has_xmin && usage == ScanUse::Lock && !has_only_places(binder) {
+        binder.missed_system_columns.insert(ONLY_PLACES);
+    }
     let width = table.columns.len();
     let (mut source, place, xmin) = if table.is_partitioned() {
         let mut source = with_partitions(binder, table, name, alias, only)?;
@@ -93,6 +98,9 @@ pub(crate) fn scanned(
             if usage == ScanUse::Change && table.row_key() == RowKey::Hidden {
                 (source.rel, xmin, row_id) =
                     (rearranged(source.rel, width, &[1, 0]), width + 1, width + 3);
+            } else if usage == ScanUse::Merge && table.row_key() == RowKey::Hidden {
+                (source.rel, xmin, row_id) =
+                    (rearranged(source.rel, width, &[1, 0]), width + 1, width);
             }
         }
         let place = has_ctid.then(|| place_of(binder, table, table, row_id)).transpose()?;
@@ -120,8 +128,26 @@ pub(crate) fn is_mentioned(
     binder.scanned_system_columns.contains(&(table.oid, column))
 }
 
+/// Noted among the system columns if one `ctid` of the statement can have no version. Then none has, so that they compare.
+const ONLY_PLACES: (Oid, &str) = (0, "ctid");
+
+fn has_only_places(binder: &Binder<'_>) -> bool {
+    binder.scanned_system_columns.contains(&ONLY_PLACES)
+}
+
+/// For `ctid <> ALL (query)`, which compares bytes: `value` of the query in the form of `ctid`, or else an error.
+pub(crate) fn comparable_with(binder: &Binder<'_>, ctid: &Expr, value: Expr) -> Result<Expr> {
+    let is_ctid = matches!(ctid, Expr::Call { func, .. } if func.def.name == "tid_with_version");
+    if !is_ctid || *value.sql_type() != SqlType::Tid {
+        return Ok(value);
+    }
+    let args = vec![value, Expr::bool(!has_only_places(binder))];
+    binder.resolver.resolve_scalar("tid_comparable", args, None)
+}
+
 /// Without `xmin`, it matches every version of its row.
 fn ctid_of(binder: &Binder<'_>, place: Expr, xmin: Option<Expr>) -> Result<Expr> {
+    let xmin = xmin.filter(|_| !has_only_places(binder));
     let xmin = xmin.unwrap_or_else(|| Expr::constant(Datum::Oid(0), SqlType::Xid));
     binder.resolver.resolve_scalar("tid_with_version", vec![place, xmin], None)
 }

@@ -116,7 +116,13 @@ pub(super) fn quantified_query(
         .collect();
     let test = if let ([left], [column]) = (left.as_slice(), columns.as_slice()) {
         refuse_defined_operator(binder, op, &[left.sql_type().clone(), column.sql_type().clone()])?;
-        let (left, column) = (Some(left.clone()), column.clone());
+        let column = match all && op == "<>" {
+            true => {
+                crate::query::from::system_columns::comparable_with(binder, left, column.clone())?
+            }
+            false => column.clone(),
+        };
+        let left = Some(left.clone());
         let mut test = binder.resolver.resolve_operator(op, left, column, Position(at))?;
         if let Expr::Call { func, .. } = &test {
             binder.found.note_since(func.def.since);

@@ -53,6 +53,7 @@ struct Joined {
     target_row: Range<usize>,
     /// The columns of the target's row key. For a partitioned table: the partition's OID, then all that may be in one.
     key: Vec<usize>,
+    xmin: Option<usize>,
 }
 
 pub(crate) fn merge_statement(binder: &mut Binder<'_>, merge: &Merge) -> Result<Planned> {
@@ -93,6 +94,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     binder.pop_level();
     let ((rel, choice), mut actions) = placed?;
     let mut read = joined.key.clone();
+    read.extend(joined.xmin);
     read.extend(actions.iter_mut().flat_map(values_of).flat_map(|value| value.columns()));
     let mut rel = without_unread(rel, &joined.target_row, &read);
     let mut returning = merge_returning(binder, merge, &target, scope, &rel, &joined.target_row)?;
@@ -116,6 +118,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
         key: if partition.is_some() { Vec::new() } else { joined.key },
         partition,
         source_mark: joined.source_mark,
+        xmin: joined.xmin,
         choice,
         actions,
     };
@@ -144,7 +147,8 @@ fn merge_returning(
     let is_own = |at: usize| (start..start + width).contains(&at);
     let place = |at: usize| if is_own(at) { at - start } else { width + 1 + at };
     // A new row has no row id in the query.
-    let reads_row_id = |expr: &Expr| expr.columns().contains(&(start + width));
+    let has_row_id = target.table.covers_others() || target.table.row_key() == RowKey::Hidden;
+    let reads_row_id = |expr: &Expr| has_row_id && expr.columns().contains(&(start + width));
     let mut scope = placed_scope(scope, &place, reads_row_id);
     scope.add_merge_action(width);
     let extras = [&[Field::new("merge_action", SqlType::Text.into())], &rel.fields[..]].concat();
@@ -180,7 +184,7 @@ fn merge_join(
         &target.table,
         &merge.table,
         alias.as_ref(),
-        ScanUse::ChangeWithoutXmin,
+        if target.is_view() { ScanUse::ChangeWithoutXmin } else { ScanUse::Merge },
         if target.is_view() { target.only } else { merge.only },
     )?;
     if target.is_view() {
@@ -202,13 +206,16 @@ fn merge_join(
     check_aliases(&source.scope, &stored.scope)?;
     let start = source.rel.width();
     let target_row = start..start + stored.rel.width();
+    let has_xmin =
+        stored.scope.tables[0].system.iter().any(|at| stored.scope.columns[*at].name == "xmin");
+    let end = target_row.end - usize::from(has_xmin);
     let key = match target.table.row_key() {
         _ if target.table.covers_others() => {
             let columns =
                 row_key_columns(binder, &target.table).into_iter().map(|ordinal| start + ordinal);
-            [target_row.end - 1, target_row.end - 2].into_iter().chain(columns).collect()
+            [end - 1, end - 2].into_iter().chain(columns).collect()
         }
-        RowKey::Hidden => vec![target_row.end - 1],
+        RowKey::Hidden => vec![end - 1],
         _ => target.table.row_key_ordinals().iter().map(|ordinal| start + ordinal).collect(),
     };
     let kind = match (has(MergeMatch::NotByTarget), has(MergeMatch::NotBySource)) {
@@ -221,7 +228,15 @@ fn merge_join(
     without_source.append(stored.scope.clone(), start);
     let (without_target, on) = (source.scope.clone(), JoinCondition::On(merge.on.clone()));
     let source = combine(binder, kind, source, stored, false, &on, merge.on.pos)?;
-    Ok(Joined { source, without_target, without_source, source_mark, target_row, key })
+    Ok(Joined {
+        source,
+        without_target,
+        without_source,
+        source_mark,
+        target_row,
+        key,
+        xmin: has_xmin.then_some(end),
+    })
 }
 
 /// The number of the clause that applies to a joined row, and the clauses' actions.
