@@ -3,9 +3,11 @@
 //! A database has one set of [`FunctionResults`] for all its statements. The test for keys that hold such a result goes by
 //! their text, and errs on the side of keeping the old results.
 
-use crate::{CatalogChange, namespace};
+use crate::dependency::Object;
+use crate::{CatalogChange, DropBehavior, namespace, removal};
 use catalog::partition::KeySource;
-use catalog::{Catalog, FunctionResults, Oid, Result, TableDescriptor};
+use catalog::temporary::is_temporary;
+use catalog::{Catalog, FunctionResults, IndexDescriptor, Oid, Result, TableDescriptor};
 use sql_error::SqlError;
 
 /// One of these is in each call whose result [`FunctionResults::ReleasedHashes`] corrects.
@@ -24,6 +26,40 @@ pub fn correct(change: &mut CatalogChange) -> Result<()> {
     Vec::from_iter(due(&change.catalog)).into_iter().try_for_each(|oid| {
         namespace::alter_database(change, oid, |own| own.results = FunctionResults::ReleasedHashes)
     })
+}
+
+/// For a session's temporary tables, which [`due`] cannot see: drops what may hold results that the database has ceased to give
+/// since `before`. Returns the names.
+pub fn drop_stale_temporary_keys(
+    change: &mut CatalogChange,
+    before: &Catalog,
+) -> Result<Vec<String>> {
+    let results = |catalog: &Catalog| catalog.database(change.database).map(|own| own.results);
+    if results(before) == results(&change.catalog) {
+        return Ok(Vec::new());
+    }
+    let mut stale = Vec::new();
+    for table in before.tables_of(change.database).filter(|own| is_temporary(own.oid)) {
+        let has_word = |indexes: &[IndexDescriptor]| {
+            has_key_with(
+                before,
+                &TableDescriptor { indexes: indexes.to_vec(), ..(**table).clone() },
+                &CORRECTED_WORDS,
+            )
+        };
+        if has_word(&[]) {
+            stale.push((Object::Relation(table.oid), table.name.clone()));
+            continue;
+        }
+        for index in table.indexes.iter().filter(|own| has_word(std::slice::from_ref(own))) {
+            let constraint = table.constraint_of_index(index.oid);
+            let object = constraint
+                .map_or(Object::Index(index.oid), |own| Object::Constraint(table.oid, own.oid));
+            stale.push((object, index.name.clone()));
+        }
+    }
+    let (objects, names): (Vec<_>, _) = stale.into_iter().unzip();
+    removal::drop_objects(change, &objects, DropBehavior::Cascade).map(|()| names)
 }
 
 /// # Errors

@@ -38,7 +38,9 @@ async fn a_lost_entry_is_found_and_rebuilt() {
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_from_a_replaced_function_are_found() {
     let function = |body| {
-        format!("create or replace function f(n int) returns int immutable language plpgsql as 'begin return {body}; end'")
+        format!(
+            "create or replace function f(n int) returns int immutable language plpgsql as 'begin return {body}; end'"
+        )
     };
     let mut c = Database::new().connect().await;
     c.run(&function("n")).await;
@@ -52,17 +54,31 @@ async fn entries_from_a_replaced_function_are_found() {
 async fn a_database_gets_corrected_results_once_no_key_holds_the_released_ones() {
     let db = Database::with(|options| options.cluster_version = FORMAT - 1);
     let mut plain = db.connect().await;
-    plain.expect(&[("create database indexed", "CREATE DATABASE"), (TINY_POWER, "f\nSELECT 1")]).await;
+    plain
+        .expect(&[("create database indexed", "CREATE DATABASE"), (TINY_POWER, "f\nSELECT 1")])
+        .await;
     let released_hash = plain.run("select hashtext('a')").await;
     let mut indexed = db.connect_with("indexed", "").await.unwrap();
     indexed.run("create table t as select 10::numeric n; create index i on t ((n ^ -18))").await;
+
+    plain.run("create temp table own as select 10::numeric n; create index own_power on own ((n ^ -18))").await;
 
     db.version.raise(FORMAT).unwrap();
     let is_corrected = async |name| {
         db.connect_with(name, "").await.unwrap().run(TINY_POWER).await == "t\nSELECT 1"
     };
-    until("the database without such a key switches", async || is_corrected("shanghai").await).await;
-    plain.expect(&[(TINY_POWER, "t\nSELECT 1"), ("select hashtext('a')", &released_hash)]).await;
-    indexed.expect(&[(TINY_POWER, "f\nSELECT 1"), (CHECK, "REINDEX"), ("drop index i", "DROP INDEX")]).await;
+    until("the database without such a key switches", async || is_corrected("shanghai").await)
+        .await;
+    let switched = "t\nSELECT 1\nWARNING: temporary relation \"own_power\" was dropped";
+    plain.expect(&[(TINY_POWER, switched), ("select hashtext('a')", &released_hash)]).await;
+    plain
+        .expect(&[(
+            "select n, to_regclass('own_power') is null from own where n ^ -18 > 0",
+            "10|t\nSELECT 1",
+        )])
+        .await;
+    indexed
+        .expect(&[(TINY_POWER, "f\nSELECT 1"), (CHECK, "REINDEX"), ("drop index i", "DROP INDEX")])
+        .await;
     until("the other follows", async || is_corrected("indexed").await).await;
 }

@@ -89,15 +89,22 @@ impl Session {
         let mut merged = objects.merged.lock();
         if !Arc::ptr_eq(&merged.0, &shared) {
             let (catalog, lost) = temporary::with_temporary_of(&shared, &merged.1)?;
-            for name in lost {
-                let message = format!("temporary relation \"{name}\" was dropped");
-                self.core
-                    .notice(SqlError::warning(sqlstate::WARNING, message).with_detail(
-                        "Another session has dropped or changed a type that it used.",
-                    ));
-            }
             let mut change = CatalogChange::new(&catalog, self.database.oid, 0, &[]);
             change.keep_in_session(None);
+            let stale = schema_changes::function_results::drop_stale_temporary_keys(
+                &mut change,
+                &merged.1,
+            )?;
+            for (names, reason) in [
+                (lost, "Another session has dropped or changed a type that it used."),
+                (stale, "Its key may hold results of functions that an upgrade has corrected."),
+            ] {
+                for name in names {
+                    let message = format!("temporary relation \"{name}\" was dropped");
+                    self.core
+                        .notice(SqlError::warning(sqlstate::WARNING, message).with_detail(reason));
+                }
+            }
             // A definition that another session's rename has broken reports its error when it is used.
             drop(executor::ddl::respell(&mut change, &merged.1, self.database.oid, true));
             *merged = (shared, change.finish().catalog);
