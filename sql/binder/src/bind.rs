@@ -4,7 +4,7 @@ use crate::authorize::authorize;
 use crate::context::BindContext;
 use crate::facts::BindFacts;
 use crate::query::scalar::variables::enter_routine;
-use crate::query::select::failing_constant::own_condition;
+use crate::query::select::failing_constant::own_clauses;
 use crate::scope::Witnesses;
 use crate::state::{Binder, Mentioned, National};
 use crate::statement::bind_statement;
@@ -67,7 +67,7 @@ fn bind_once(
     let eval = EvalContext::new(context.types, &facts);
     let binder = &mut Binder::new(&facts, &statement.text, Resolver::new(&eval, &params));
     binder.free_param = free;
-    binder.own_condition = own_condition(&statement.ast);
+    binder.own_clauses = own_clauses(&statement.ast);
     binder.witnesses = witnesses;
     binder.found.ignored.clone_from(&statement.ignored);
     binder.national = national;

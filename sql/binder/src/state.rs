@@ -51,8 +51,8 @@ pub(crate) struct Binder<'a> {
     /// Where what FROM joins is told apart, to be locked: the clauses that speak of it.
     pub locking: Option<Vec<Locking>>,
     pub next_source: u32,
-    /// See `failing_constant::own_condition`.
-    pub own_condition: Option<usize>,
+    /// See `failing_constant::own_clauses`.
+    pub own_clauses: [Option<usize>; 2],
     /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
     pub writes: Vec<(plan::CteId, plan::WithPart)>,
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
@@ -105,7 +105,7 @@ impl<'a> Binder<'a> {
             from_base: 0,
             locking: None,
             next_source: 0,
-            own_condition: None,
+            own_clauses: [None; 2],
             writes: Vec::new(),
             values: Vec::new(),
             free_param: None,

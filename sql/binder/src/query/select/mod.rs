@@ -250,7 +250,7 @@ fn select_level(
 fn where_clause(binder: &mut Binder<'_>, rel: Rel, ast: &Ast) -> Result<Rel> {
     let mut predicate =
         binder.in_clause(Clause::Where, |b| bind_condition(b, ast, "argument of WHERE"))?;
-    note_failing_constant(binder, ast, &predicate);
+    note_failing_constant(binder, ast, [&predicate]);
     compute_first(binder, &mut predicate);
     let rel = place_subqueries(binder, rel, &mut [&mut predicate], &|e| Some(e.clone()))?;
     Ok(filter(rel, predicate))
@@ -281,6 +281,9 @@ pub(super) fn select_list(binder: &mut Binder<'_>, items: &[SelectItem]) -> Resu
         }
     }
     syntax::limits::check_columns("target lists", outputs.len())?;
+    if let Some(first) = items.first() {
+        note_failing_constant(binder, first, outputs.iter().map(|own| &own.expr));
+    }
     Ok(outputs)
 }
 

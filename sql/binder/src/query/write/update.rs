@@ -253,7 +253,8 @@ fn where_and_set(
     let bind =
         |ast| binder.in_clause(Clause::Where, |b| bind_condition(b, ast, "argument of WHERE"));
     let mut predicate = clauses.filter.map(bind).transpose()?;
-    if let Some(predicate) = &mut predicate {
+    if let Some((ast, predicate)) = clauses.filter.zip(predicate.as_mut()) {
+        crate::query::select::failing_constant::note_failing_constant(binder, ast, [&*predicate]);
         compute_first(binder, predicate);
     }
     Ok((predicate, bind_assignments(binder, clauses.set, target, 0)?))
