@@ -7,6 +7,7 @@
 //! ```text
 //! shadowing        when a user's object may take the place of a built-in one
 //! privileges       what a role may do
+//! older_dumps      whether a dump for PostgreSQL 15 would lose anything
 //! usage            the objects that a stored definition uses
 //! sql_text         names inside stored SQL text
 //! deparse          objects as SQL text: pg_get_indexdef, pg_get_constraintdef, ...
@@ -52,6 +53,7 @@ pub mod feeds;
 pub mod index_checks;
 pub mod keys;
 pub mod naming;
+pub mod older_dumps;
 pub mod options;
 pub mod persistence;
 pub mod placement;

@@ -36,6 +36,10 @@ impl Server {
             .env("PGCONNECT_TIMEOUT", "10")
             .env("PGTZ", "UTC")
             .env("LC_ALL", "C.UTF-8");
+        if major == Major::V18 && program.starts_with("pg_dump") {
+            // Under its own name, it may be told an older version.
+            command.env("PGAPPNAME", "dump of 18");
+        }
         command
     }
 

@@ -150,7 +150,8 @@ async fn run(
     let (url, info) = (info.to_secret_string(), info.clone());
     let mut command =
         tokio::process::Command::new(options.pg_bin.clone().unwrap_or_default().join(program));
-    command.kill_on_drop(true).env("LC_ALL", "C");
+    // Under its own name, it may be told an older version.
+    command.kill_on_drop(true).env("LC_ALL", "C").env("PGAPPNAME", "shanghai migrate pg_dump");
     // Other users can read a command's arguments.
     command.envs(info.get("password").map(|password| ("PGPASSWORD", password)));
     command.args(arguments).args(["--encoding=UTF8", "--no-password", "--dbname"]);

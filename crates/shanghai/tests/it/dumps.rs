@@ -69,6 +69,43 @@ fn take_a_trip(major: Major) {
 }
 
 #[test]
+fn both_versions_of_pg_dump_work_by_default_unless_the_older_would_lose_something() {
+    let node = node();
+    let server = node.server();
+    let dump = |major, program| {
+        let output = server.command_of(major, program).env_remove("PGAPPNAME").output().unwrap();
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+    };
+    run(
+        &server,
+        "CREATE ROLE clerk; CREATE TABLE t (id serial PRIMARY KEY, n int NOT NULL); GRANT SELECT ON t TO clerk",
+    );
+    for major in Major::ALL {
+        for program in ["pg_dump", "pg_dumpall"] {
+            assert!(dump(major, program).unwrap().contains("n integer NOT NULL"));
+        }
+    }
+    for (newer, kept, undone) in [
+        (
+            "ALTER TABLE t ADD v int GENERATED ALWAYS AS (n) VIRTUAL",
+            "AS (n)\n",
+            "ALTER TABLE t DROP v",
+        ),
+        (
+            "ALTER TABLE t ADD m int CONSTRAINT given NOT NULL",
+            "CONSTRAINT given",
+            "ALTER TABLE t DROP m",
+        ),
+        ("GRANT MAINTAIN ON t TO clerk", "MAINTAIN", "REVOKE ALL ON t FROM clerk"),
+    ] {
+        run(&server, newer);
+        assert_eq!(dump(Major::V15, "pg_dump"), None, "{newer}");
+        assert!(dump(Major::V18, "pg_dump").unwrap().contains(kept), "{newer}");
+        run(&server, undone);
+    }
+}
+
+#[test]
 fn psql_and_the_catalogs_describe_objects_as_in_postgresql() {
     Major::ALL.into_iter().for_each(compare_descriptions);
 }

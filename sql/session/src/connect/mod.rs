@@ -11,7 +11,7 @@ use crate::session_core::{ConnectParams, SessionCore, identity};
 use crate::state::Session;
 use crate::state::transaction::Block;
 use crate::transaction::notifications;
-use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor};
+use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, older_dumps};
 use core_domain::time::cluster_micros;
 use datum::PgVersion;
 use futures::future::BoxFuture;
@@ -76,12 +76,16 @@ impl Server {
             identity::require_replication(&rights, &catalog, "start WAL sender").map_err(fatal)?;
         }
         apply_stored_settings(&core, &catalog);
-        for (name, value) in options(&params.options)?.iter().chain(&params.settings) {
+        let asked = [options(&params.options)?, params.settings.clone()].concat();
+        for (name, value) in &asked {
             core.authorize_setting(name, Some(value), &catalog)
                 .and_then(|()| core.settings.lock().set_reset_value(name, value))
                 .map_err(fatal)?;
         }
         core.settings.lock().choose_version().map_err(fatal)?;
+        if self.can_dump_at_15(&core, &asked, database.oid).await {
+            core.settings.lock().pin_version(PgVersion::V15);
+        }
         if params.is_client() {
             self.logins.enter(core.pid, role, &database, &self.settings.current())?;
         }
@@ -111,6 +115,34 @@ impl Server {
         internal.apply(&mut core.settings.lock())?;
         self.sessions.insert(core.clone());
         Session::open(self.clone(), core, internal.database.clone()).await
+    }
+
+    /// `pg_dump` refuses a newer server, and does not tell its own version. So it gets the older one, unless it has `asked` for a
+    /// version or its dump would lose something.
+    async fn can_dump_at_15(
+        &self,
+        core: &SessionCore,
+        asked: &[(String, String)],
+        database: u32,
+    ) -> bool {
+        let program = core.settings.lock().show("application_name").unwrap_or_default();
+        if !matches!(&*program, "pg_dump" | "pg_dumpall")
+            || asked.iter().any(|(name, _)| name.eq_ignore_ascii_case("postgresql_version"))
+        {
+            return false;
+        }
+        let keeps_all = async {
+            let catalog = self.catalog.refresh().await?;
+            if &*program == "pg_dumpall" {
+                return Ok(older_dumps::keeps_roles(&catalog));
+            }
+            let txn = sql_base::records::begin_reading(&*self.kv).await?;
+            let subscriptions = self.services.subscriptions.get()?.list(&*txn).await?;
+            Ok(subscriptions.iter().all(|own| own.database != database)
+                && older_dumps::keeps_database(&catalog, database))
+        };
+        let keeps_all: SqlResult<bool> = Box::pin(keeps_all).await;
+        keeps_all.unwrap_or(false)
     }
 
     fn refuse_sessions_in_shutdown(&self) -> SqlResult<()> {
