@@ -16,7 +16,7 @@ use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
 use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
 use catalog::snapshot::routines::Routines;
 use catalog::snapshot::types::BoundTypes;
-use catalog::{Catalog, ConstraintKind, IndexDescriptor, IndexState, TableDescriptor};
+use catalog::{Catalog, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::hash::HashMap;
 use core_domain::{Key, Value};
 use datum::keywords::quote_identifier;
@@ -92,9 +92,8 @@ impl TableCode {
                 Some(text) => Some(bind_over_row(table, &schema_name, catalog, text)?),
                 None => None,
             };
-            let own = ConstraintKind::Unique { index: index.oid };
             indexes.push(IndexCode {
-                is_deferrable: table.constraints.iter().any(|c| c.deferrable && c.kind == own),
+                is_deferrable: index.unique && table.is_deferrable(index),
                 keys: IndexKeys::new(table, index),
                 vector: VectorCode::new(table, index),
                 ordinals: table.index_ordinals(index),

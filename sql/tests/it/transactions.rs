@@ -392,8 +392,6 @@ async fn what_came_or_began_to_match_after_the_snapshot_is_not_changed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_would_be_weaker_than_asked_is_refused() {
     let mut c = Database::new().connect().await;
-    let deferred = "create table u (id int primary key initially deferred)";
-    assert!(c.run(deferred).await.starts_with("ERROR 0A000"));
     c.run("create table t (id int)").await;
     c.expect(&[("begin read only", "BEGIN")]).await;
     assert_eq!(

@@ -48,6 +48,13 @@ pub(super) fn attach_primary_key(
 ) -> Result<Oid> {
     let edited = change.edit_table(table)?;
     expect_no_primary_key(&edited)?;
+    require_deferral(change, &new)?;
+    // Two rows cannot be stored under one key, not even until the end of a statement.
+    let placement = if new.deferrable && !change.has_older_nodes {
+        PrimaryKeyPlacement::Beside
+    } else {
+        placement
+    };
     let columns = key_columns(&edited, &new.columns, "primary key")?;
     let include = key_columns(&edited, &new.include, "primary key")?;
     let name = key_name(change, &edited, &new, "")?;
@@ -73,6 +80,14 @@ pub(super) fn attach_primary_key(
     )?;
     clones::index_partitions(change, index, placement)?;
     Ok(oid)
+}
+
+fn require_deferral(change: &CatalogChange, key: &NewKeyConstraint) -> Result<()> {
+    if key.initially_deferred {
+        change.require_upgraded("primary keys that are INITIALLY DEFERRED")
+    } else {
+        Ok(())
+    }
 }
 
 pub fn add_unique(change: &mut CatalogChange, table: Oid, new: NewKeyConstraint) -> Result<Oid> {
@@ -156,6 +171,7 @@ pub fn add_unique_using_index(
         false => ConstraintKind::Unique { index },
     };
     if primary {
+        require_deferral(change, &new)?;
         let own = change.table(table)?;
         for column in columns.iter().filter(|id| own.invalid_not_null(**id).is_some()) {
             column::set_not_null(change, table, own.column(*column).map_or("", |own| &own.name))?;

@@ -118,7 +118,6 @@ pub(super) fn apply(
         },
         DdlPlan::CreateTable { table, if_not_exists, partition_of, .. } => {
             if !skip_existing(table.schema, &table.name, *if_not_exists, change) {
-                refuse_deferred(table)?;
                 let mut table = table.clone();
                 if let Some((parent, bound)) = partition_of {
                     table.partition_of = Some((*parent, evaluated(bound, ctx)?));
@@ -348,13 +347,6 @@ fn changed_temporary_schema() -> SqlError {
         .with_hint("DISCARD TEMP drops all temporary relations.")
 }
 
-fn refuse_deferred(table: &schema_changes::NewTable) -> SqlResult<()> {
-    match table.primary_key.iter().any(|key| key.initially_deferred) {
-        true => Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED")),
-        false => Ok(()),
-    }
-}
-
 /// IF NOT EXISTS: whether the name is taken, with the notice.
 fn skip_existing(schema: u32, name: &str, if_not_exists: bool, change: &mut CatalogChange) -> bool {
     let exists = if_not_exists && change.catalog().relation(schema, name).is_some();
@@ -577,12 +569,6 @@ fn add_constraint(
     constraint: &NewConstraint,
     change: &mut CatalogChange,
 ) -> SqlResult<()> {
-    if let NewConstraint::PrimaryKey(key) | NewConstraint::UsingIndex { key, primary: true, .. } =
-        constraint
-        && key.initially_deferred
-    {
-        return Err(SqlError::unsupported("PRIMARY KEY ... INITIALLY DEFERRED"));
-    }
     match constraint {
         NewConstraint::PrimaryKey(key) => {
             constraint::add_primary_key(change, table, key.clone(), PrimaryKeyPlacement::Rewrite)?;

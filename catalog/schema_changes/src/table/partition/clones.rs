@@ -109,7 +109,7 @@ pub(super) fn clone_index(
     if clone.is_declared_primary() {
         constraint::expect_no_primary_key(&table)?;
     }
-    if clone.primary {
+    if wanted.id == ROWS_INDEX {
         clone.id = ROWS_INDEX;
         if placement != PrimaryKeyPlacement::Empty {
             change.rewrite(&mut table)?;
