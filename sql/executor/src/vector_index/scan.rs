@@ -158,16 +158,19 @@ impl Scan {
             Some(search) => search,
             None => self.open(snapshot).await?,
         };
+        // Whatever their LIMIT and OFFSET, searches within `hnsw.ef_search` rank the same rows, so their pages do not overlap.
+        let ranked =
+            count.max(((DEFAULT_EFFORT * self.effort).round() as usize).saturating_sub(self.given));
         let (further, leaves_before) =
-            ((self.given + count).saturating_sub(FIRST_ROWS) as f64, search.leaves());
+            ((self.given + ranked).saturating_sub(FIRST_ROWS) as f64, search.leaves());
         let leaves = LEAVES * self.effort * (1.0 + further / FIRST_ROWS as f64).powf(0.25)
             + further / ROWS_PER_LEAF;
         let mut last = None;
         for round in 0..=GROWTHS_MAX {
             self.proposed = 0;
             search.widen(leaves.ceil() as usize * GROWTH.pow(round), snapshot).await?;
-            self.rank_enough(count, &mut search, snapshot).await?;
-            if search.is_complete() || last.replace(self.ranking.nth(count - 1)) == last {
+            self.rank_enough(ranked, &mut search, snapshot).await?;
+            if search.is_complete() || last.replace(self.ranking.nth(ranked - 1)) == last {
                 break;
             }
         }
