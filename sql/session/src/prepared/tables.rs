@@ -48,6 +48,15 @@ pub(crate) fn written_tables(plan: &Plan, catalog: &Catalog) -> (Box<[Shared]>, 
     (shared.into(), exclusive)
 }
 
+/// Whether `plan` changes rows of temporary tables and nothing else, which a read-only transaction may do.
+pub(crate) fn writes_only_temporary_rows(plan: &Plan, catalog: &Catalog) -> bool {
+    let (written, _) = written_tables(plan, catalog);
+    !matches!(plan, Plan::Ddl(_))
+        && mode_of_reading(plan) == TableLockMode::AccessShare
+        && !written.is_empty()
+        && written.iter().all(|(table, _)| catalog::temporary::is_temporary(*table))
+}
+
 fn add_plan(plan: &Plan, catalog: &Catalog, shared: &mut Vec<Shared>) {
     match plan {
         Plan::Write(write) => add_written(write, catalog, shared),

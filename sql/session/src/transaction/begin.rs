@@ -239,7 +239,14 @@ pub(super) async fn open_transaction(
     if let Some(text) = &plan.planned.as_of {
         Box::pin(past::read_past(session, text)).await?;
     }
-    if session.txn.read_only && plan.planned.plan.writes() {
+    if session.txn.read_only
+        && plan.planned.plan.writes()
+        && (session.txn.as_of.is_some()
+            || !crate::prepared::tables::writes_only_temporary_rows(
+                &plan.planned.plan,
+                &plan.catalog,
+            ))
+    {
         return Err(SqlError::new(
             "25006",
             format!("cannot execute {} in a read-only transaction", plan.planned.tag.0),
