@@ -6,6 +6,7 @@
 mod connect_by;
 mod crosstab;
 mod input;
+mod word_counts;
 
 use crate::nested::{Executed, Nested};
 use catalog::Oid;
@@ -67,6 +68,7 @@ pub async fn call(
                 "function returning record called in context that cannot accept type record";
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         }
+        ("ts_stat", [sql, weights @ ..]) => word_counts::rows(sql, &weights.concat(), host).await?,
         ("connectby", _) => connect_by::rows(args, &columns, host).await?,
         (_, [source]) => crosstab::by_position(source, &columns, host).await?,
         (_, [source, categories]) => {

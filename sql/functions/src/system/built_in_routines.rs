@@ -34,6 +34,10 @@ pub(crate) fn register(r: &mut Registry) {
         columns = format!("{columns}, category_{count} text");
         r.set_of(format!("crosstab{count}(text) record").leak(), columns.clone().leak(), unbound);
     }
+    for signature in ["ts_stat(query text) record", "ts_stat(query text, weights text) record"] {
+        r.set_of(signature, "word text, ndoc int4, nentry int4", unbound).volatility =
+            Volatility::Volatile;
+    }
     r.volatility(Volatility::Immutable).reads_session = false;
 }
 

@@ -16,7 +16,7 @@ pub(super) fn bind_built_in_routine(binder: &mut Binder<'_>, function: &mut Arc<
             let column = |name: &str| (Arc::<str>::from(name), ColumnType::plain(SqlType::Text));
             (RoutineForm::Scalar, Vec::from(names.map(column)))
         }
-        "connectby" | "crosstab" | "crosstab2" | "crosstab3" | "crosstab4" => {
+        "connectby" | "crosstab" | "crosstab2" | "crosstab3" | "crosstab4" | "ts_stat" => {
             (RoutineForm::Set, function.columns.clone())
         }
         _ => return,
