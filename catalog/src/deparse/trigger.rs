@@ -4,6 +4,7 @@ use super::{Names, qualified, quote_literal};
 use crate::descriptor::definitions::{Context, Definition};
 use crate::descriptor::routine::FunctionRef;
 use crate::descriptor::trigger::TriggerDescriptor;
+use crate::extension::Extension;
 use crate::{Catalog, Oid};
 use datum::keywords::quote_identifier;
 use syntax::schema::TriggerEvent;
@@ -66,7 +67,17 @@ pub fn condition(
 pub fn action(catalog: &Catalog, names: Names<'_>, trigger: &TriggerDescriptor) -> Option<String> {
     let function = match &trigger.function {
         FunctionRef::Routine(oid) => names.routine(catalog, catalog.routine(*oid)?),
-        FunctionRef::BuiltIn(name) => name.clone(),
+        FunctionRef::BuiltIn(name) => {
+            let extension = Extension::with_function(name)
+                .and_then(|own| catalog.extension_named(names.database, own.name));
+            let is_in_path = |schema| {
+                names.search_path.iter().any(|own| catalog.schema_name(schema) == Some(own))
+            };
+            match extension.filter(|own| !is_in_path(own.schema)) {
+                Some(extension) => super::qualified(catalog, extension.schema, name),
+                None => name.clone(),
+            }
+        }
     };
     let arguments: Vec<String> = trigger.arguments.iter().map(|own| quote_literal(own)).collect();
     Some(format!("EXECUTE FUNCTION {function}({})", arguments.join(", ")))

@@ -29,7 +29,7 @@ pub struct Extension {
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 18] = [
+pub static EXTENSIONS: [Extension; 19] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -176,6 +176,14 @@ pub static EXTENSIONS: [Extension; 18] = [
         since: Since(8),
         types: &["lquery", "ltree", "ltxtquery"],
         functions: &["index", "lca", "ltree2text", "nlevel", "subltree", "subpath", "text2ltree"],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "moddatetime",
+        version: "1.0",
+        comment: "functions for tracking last modification time",
+        since: Since(9),
+        functions: &["moddatetime"],
         ..Extension::PLAIN
     },
     Extension {

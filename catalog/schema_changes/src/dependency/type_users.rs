@@ -41,6 +41,12 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
             || sql.contains(&format!("/*{BUILT_IN_MARK:020}*/"))
     };
     users(catalog, own.schema, &names, &holders, &is_it, &is_meant, add);
+    for (relation, trigger) in holders.triggers() {
+        if matches!(&trigger.function, catalog::routine::FunctionRef::BuiltIn(name) if names.contains(&name.as_str()))
+        {
+            add(Object::Trigger(relation, trigger.oid), Edge::Normal);
+        }
+    }
     for table in holders.tables() {
         for index in &table.indexes {
             if index_method::extensions_of_index(table, index).contains(&own.name.as_str()) {

@@ -114,7 +114,18 @@ pub(super) fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result
         return Ok(FunctionRef::BuiltIn(name.name().to_owned()));
     }
     let found = routines_named(binder, name)?.into_iter().find(|own| own.inputs().next().is_none());
-    found.map(|own| FunctionRef::Routine(own.oid)).ok_or_else(|| {
+    let catalog = binder.context.catalog;
+    let of_extension =
+        catalog.extension_named(binder.context.database, "moddatetime").filter(|own| {
+            let is_its_schema = |schema: &str| catalog.schema_name(own.schema) == Some(schema);
+            own.name == name.name()
+                && name.schema().map_or_else(
+                    || binder.search_path.iter().any(|own| is_its_schema(own)),
+                    is_its_schema,
+                )
+        });
+    let built_in = || of_extension.map(|own| FunctionRef::BuiltIn(own.name.clone()));
+    found.map(|own| FunctionRef::Routine(own.oid)).or_else(built_in).ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {name}() does not exist"))
     })
 }

@@ -1,4 +1,4 @@
-//! The trigger functions that PostgreSQL ships (its manual, 9.28).
+//! The trigger functions that PostgreSQL ships (its manual, 9.28), and that of the extension `moddatetime`.
 
 use super::Triggers;
 use crate::deferred::Event;
@@ -22,6 +22,7 @@ pub(super) fn call(
         "tsvector_update_trigger_column" => {
             update_tsvector(on, trigger, event, config_in_column).map(Some)
         }
+        "moddatetime" => stamp(on, trigger, event).map(Some),
         _ => Err(SqlError::unsupported(format!("the trigger function {name}"))),
     }
 }
@@ -40,6 +41,27 @@ fn suppress_redundant_update(trigger: &TriggerDescriptor, event: Event) -> SqlRe
         sqlstate::TRIGGER_PROTOCOL_VIOLATED,
         format!("suppress_redundant_updates_trigger: must be called {misuse}"),
     ))
+}
+
+/// Sets the column that the argument names to the transaction's time.
+fn stamp(on: &Triggers<'_>, trigger: &TriggerDescriptor, event: Event) -> SqlResult<Row> {
+    let is_before_update =
+        trigger.timing == TriggerTiming::Before && event.operation == TriggerEvent::Update;
+    let (Some(mut new), [name]) = (event.new.filter(|_| is_before_update), &trigger.arguments[..])
+    else {
+        let message =
+            "moddatetime: must be fired BEFORE UPDATE, for each row, with the name of a column";
+        return Err(SqlError::new(sqlstate::TRIGGER_PROTOCOL_VIOLATED, message));
+    };
+    let (table, eval) = (&on.code.table, on.ctx.eval());
+    let at =
+        column(table, "column", name, &[SqlType::Timestamp, SqlType::Timestamptz], "a timestamp")?;
+    let now = eval.transaction_timestamp();
+    new[at] = match table.columns[at].ty.ty {
+        SqlType::Timestamp => Datum::Timestamp(expr::cast::utc_to_local(now, &eval)),
+        _ => Datum::Timestamptz(now),
+    };
+    Ok(new)
 }
 
 fn update_tsvector(
