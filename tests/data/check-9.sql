@@ -8,3 +8,4 @@ UPDATE called SET function = function;
 SELECT relpersistence FROM pg_class WHERE relname = 'scratch';
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'other_stays'::regclass ORDER BY 1;
 SELECT count(*), hashtext('a') FROM places WHERE place >= '(0,1)';
+SELECT evtname, evtevent, evtfoid::regproc, evttags FROM pg_event_trigger;

@@ -28,6 +28,8 @@ BEGIN;
 CREATE TABLE swept AS SELECT repeat('x', 2000) FROM generate_series(1, 2000);
 ROLLBACK;
 SELECT pg_sleep(2);
+CREATE FUNCTION watch() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END';
+CREATE EVENT TRIGGER watch ON sql_drop WHEN TAG IN ('DROP VIEW') EXECUTE FUNCTION watch();
 CREATE SUBSCRIPTION mirrored CONNECTION 'host=127.0.0.1 port=1' PUBLICATION other WITH (connect = false, mirror = true);
 CREATE TABLE wide AS SELECT repeat('x', 100000) v FROM generate_series(1, 40);
 ALTER TABLE wide REPLICA IDENTITY FULL;

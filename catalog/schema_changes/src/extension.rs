@@ -1,4 +1,4 @@
-//! CREATE EXTENSION.
+//! CREATE and ALTER EXTENSION.
 
 use crate::{CatalogChange, types};
 use catalog::builtin::class;
@@ -22,15 +22,33 @@ pub fn create_extension(
         change.notice(format!("installing required extension \"{}\"", required.name));
         create_extension(change, required, schema)?;
     }
-    for name in extension.members().filter(|name| Extension::with_type(name).is_some()) {
-        types::expect_free_type_name(change, schema, name)?;
-    }
+    expect_free_names(change, extension, schema)?;
     let (oid, database, owner) = (change.allocate_oid(), change.database, change.role);
     let name = extension.name.to_owned();
     change.put_extension(ExtensionDescriptor { oid, database, schema, name, owner });
     let key = CommentKey { class: class::EXTENSION, object: oid, sub: 0 };
     change.set_comment(key, Some(extension.comment.to_owned()));
     Ok(())
+}
+
+/// SET SCHEMA.
+///
+/// # Errors
+/// As [`create_extension`].
+pub fn move_extension(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Result<()> {
+    let Some(own) = change.catalog.extension(oid).filter(|own| own.schema != schema) else {
+        return Ok(());
+    };
+    let moved = ExtensionDescriptor { schema, ..ExtensionDescriptor::clone(own) };
+    change.expect_permanent_schema(schema, &moved.name)?;
+    Extension::named(&moved.name).map_or(Ok(()), |own| expect_free_names(change, own, schema))?;
+    change.put_extension(moved);
+    Ok(())
+}
+
+fn expect_free_names(change: &CatalogChange, extension: &Extension, schema: Oid) -> Result<()> {
+    let mut names = extension.members().filter(|name| Extension::with_type(name).is_some());
+    names.try_for_each(|name| types::expect_free_type_name(change, schema, name))
 }
 
 pub(crate) fn remove_extension(change: &mut CatalogChange, oid: Oid) {

@@ -118,6 +118,10 @@ impl Authorizer<'_> {
             DdlPlan::CreateExtension { .. } => {
                 self.require(Privileges::CREATE, Securable::Database(self.database))
             }
+            DdlPlan::MoveExtension { extension, schema } => {
+                self.require_extension_owner(*extension)?;
+                self.require(Privileges::CREATE, Securable::Schema(*schema))
+            }
             DdlPlan::DropExtensions { extensions, .. } => {
                 extensions.iter().try_for_each(|extension| self.require_extension_owner(*extension))
             }

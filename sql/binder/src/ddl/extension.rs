@@ -25,6 +25,17 @@ pub(super) fn extension_statement(
                 version.as_deref(),
             )
         }
+        ExtensionStmt::SetSchema { name, schema } => {
+            let (extension, schema) =
+                (extension_oid(binder, name)?, binder.schema(&schema.name, schema.pos)?);
+            if binder.context.catalog.extension(extension).is_none() {
+                return Err(SqlError::unsupported(format!(
+                    "moving the built-in extension \"{}\"",
+                    name.name
+                )));
+            }
+            Ok(ddl(DdlPlan::MoveExtension { extension, schema }, "ALTER EXTENSION"))
+        }
         ExtensionStmt::Update { name, version } => {
             extension_oid(binder, name)?;
             // Each has one version, which comes with the server.

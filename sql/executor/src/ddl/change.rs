@@ -190,6 +190,9 @@ pub(super) fn apply(
         DdlPlan::CreateExtension { extension, schema } => {
             extension::create_extension(change, extension, *schema)?
         }
+        DdlPlan::MoveExtension { extension, schema } => {
+            extension::move_extension(change, *extension, *schema)?
+        }
         DdlPlan::DropExtensions { extensions, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
             removal::drop_extensions(change, extensions, behavior(*cascade))?;

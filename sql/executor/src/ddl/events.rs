@@ -198,6 +198,7 @@ fn subject(
             (class::RELATION, after.relation(view.schema, &view.name)?.oid())
         }
         DdlPlan::AlterSchema { schema, .. } => (class::NAMESPACE, *schema),
+        DdlPlan::MoveExtension { extension, .. } => (class::EXTENSION, *extension),
         DdlPlan::AlterType { ty, .. } => (class::TYPE, *ty),
         DdlPlan::Routine(RoutineChange::Alter(oid, _)) => (after.routine(*oid)?.class(), *oid),
         DdlPlan::Routine(RoutineChange::Create { .. })

@@ -124,6 +124,10 @@ pub enum DdlPlan {
         extension: &'static Extension,
         schema: Oid,
     },
+    MoveExtension {
+        extension: Oid,
+        schema: Oid,
+    },
     DropExtensions {
         extensions: Vec<Oid>,
         missing: Vec<String>,
@@ -312,7 +316,7 @@ impl DdlPlan {
             Self::Collation(change) => {
                 matches!(change, CollationChange::Rename(..) | CollationChange::SetSchema(..))
             }
-
+            Self::MoveExtension { .. } => true,
             _ => false,
         }
     }

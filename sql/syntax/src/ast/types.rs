@@ -91,6 +91,10 @@ pub enum ExtensionStmt {
         version: Option<String>,
         cascade: bool,
     },
+    SetSchema {
+        name: Ident,
+        schema: Ident,
+    },
     Update {
         name: Ident,
         version: Option<String>,

@@ -182,8 +182,11 @@ impl Parser<'_> {
     pub(super) fn alter_extension(&mut self) -> Result<Stmt> {
         self.expect_word("extension")?;
         let name = self.name()?;
+        if self.accept_words(&["set", "schema"]) {
+            return Ok(Stmt::Extension(ExtensionStmt::SetSchema { name, schema: self.name()? }));
+        }
         if !self.accept_word("update") {
-            return self.unsupported("ALTER EXTENSION other than UPDATE");
+            return self.unsupported("ALTER EXTENSION ... ADD or DROP");
         }
         let version = match self.accept_word("to") {
             true if matches!(self.peek(), Tok::Str(_)) => Some(self.string()?),
