@@ -33,6 +33,37 @@ pub(crate) fn as_domain(binder: &mut Binder<'_>, expr: Expr, to: &ColumnType) ->
     Ok(checked(expr, to, constraints))
 }
 
+/// `value`, or NULL where it fails a check of the domain `ty`. `None` if that cannot be tested beforehand.
+pub(crate) fn null_unless_valid(
+    binder: &mut Binder<'_>,
+    value: &Expr,
+    ty: &ColumnType,
+) -> Result<Option<Expr>> {
+    let (mut branches, mut next) = (Vec::new(), type_constraints(binder, ty)?);
+    while let Some(constraints) = next {
+        let TypeConstraints::Domain { base, rules } = constraints else { return Ok(None) };
+        for (_, mut check) in rules.checks.into_iter().rev() {
+            binder.resolver.grow(value.size() * check.size())?;
+            check.transform(&mut |part| {
+                if let Expr::Column { .. } = part {
+                    *part = value.clone();
+                }
+            });
+            branches.insert(0, (Expr::Not(Box::new(check)), Expr::null(value.ty().clone())));
+        }
+        next = base.map(|own| *own);
+    }
+    Ok(match branches.is_empty() {
+        true => Some(value.clone()),
+        false if value.is_volatile() => None,
+        false => Some(Expr::Case {
+            branches,
+            otherwise: Some(Box::new(value.clone())),
+            ty: value.ty().clone(),
+        }),
+    })
+}
+
 /// For each column that is written and has constrained domains in its type, a check that raises their errors.
 /// These checks have no name.
 pub(crate) fn domain_checks(

@@ -108,12 +108,17 @@ pub(super) fn json_path_result(
     let value = PathCall { document, path, options, column, defaults, variables, ty: base }
         .into_expr(&binder.resolver)
         .map_err(|error| error.at(at))?;
+    if options.on_error == Behavior::Null
+        && let Some(valid) = crate::query::scalar::domains::null_unless_valid(binder, &value, &ty)?
+    {
+        return as_domain(binder, valid, &ty);
+    }
     let value = as_domain(binder, value, &ty)?;
     // ON ERROR would have to catch the violations of the domain, which is checked outside the call.
     if options.on_error != Behavior::Error
         && matches!(&value, Expr::Cast { cast, .. } if cast.checks_domain())
     {
-        let feature = "a SQL/JSON result of a domain with constraints without ERROR ON ERROR";
+        let feature = "a SQL/JSON result of a domain with constraints with this ON ERROR clause";
         return Err(SqlError::unsupported(feature).at(at));
     }
     Ok(value)
