@@ -43,6 +43,8 @@ pub enum Feature {
     ExtendedChangeLogs,
     /// Counters at the timestamp oracle.
     Counters,
+    /// Requests for a split that name the generation of the range.
+    FencedSplits,
 }
 
 impl Feature {
@@ -56,6 +58,7 @@ impl Feature {
             | Self::ApplyPacing
             | Self::ExtendedChangeLogs
             | Self::Counters
+            | Self::FencedSplits
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -69,6 +72,7 @@ impl fmt::Display for Feature {
             Self::IdleWriters => "writers that let garbage collection pass",
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
+            Self::FencedSplits => "splits of one generation",
             Self::Counters => "ordered sequences",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",

@@ -42,7 +42,6 @@ impl Boundaries {
     pub async fn make_boundary(&self, key: &Key, owner: Option<&Key>) -> KvResult<()> {
         // A plain split leaves the boundary owned by its own key.
         let owners = (owner != Some(key)).then(|| owner.into_iter().cloned().collect::<Vec<_>>());
-        let mut unused_id = None;
         let started = Instant::now();
         loop {
             let descriptor = self.coordinator.locate(key).await?;
@@ -50,11 +49,9 @@ impl Boundaries {
                 let Some(owner) = owner else { return Ok(()) };
                 self.change_owners(&descriptor, OwnerChange::Add(owner.clone())).await
             } else {
-                let right = match unused_id {
-                    Some(right) => right,
-                    None => *unused_id.insert(self.draw_range_id(descriptor.range).await?),
-                };
-                self.coordinator.split(&descriptor, key, right, owners.clone()).await
+                // Any earlier try may yet make a range, so each has an id of its own.
+                let right = self.draw_range_id(descriptor.range).await?;
+                self.try_split(&descriptor, key, right, owners.clone()).await
             };
             match outcome {
                 Ok(()) => return self.await_boundary(key).await,
@@ -62,13 +59,25 @@ impl Boundaries {
                 Err(RangeError::OutcomeUnknown { .. })
                     if started.elapsed() < self.node.tuning.outcome_timeout =>
                 {
-                    // That try may make a range which is merged away at once, and an id never comes back.
-                    unused_id = None;
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 Err(error) => return Err(kv_error(descriptor.range, error)),
             }
         }
+    }
+
+    /// One request to the leader of `range`. `right` must be new.
+    ///
+    /// # Errors
+    /// `WrongRange` if the range has changed since.
+    pub async fn try_split(
+        &self,
+        range: &RangeDescriptor,
+        at: &Key,
+        right: RangeId,
+        owners: Option<Vec<Key>>,
+    ) -> Result<(), RangeError> {
+        self.coordinator.split(range, at, right, owners).await
     }
 
     /// Allocates a range id that was never used, and is above `above`.

@@ -410,6 +410,11 @@ impl Store {
         self.start_replica(range, id, true).await
     }
 
+    /// Whether this node has, or has had, a replica of `range`. True also if its disk cannot tell.
+    pub fn has_known(&self, range: RangeId) -> bool {
+        !self.has_no_trace_of(range, ReplicaId(0))
+    }
+
     /// Whether this replica neither is on the disk nor was removed from it.
     pub(crate) fn has_no_trace_of(&self, range: RangeId, id: ReplicaId) -> bool {
         // In this order: a removal replaces the first record by the second.

@@ -8,7 +8,7 @@
 
 use crate::routing::range_service::{Envelope, Reply, encode};
 use crate::routing::sender::{Miss, RangeSender, Target};
-use core_domain::{Key, KvResult, NodeId, RangeId};
+use core_domain::{Feature, Generation, Key, KvResult, NodeId, RangeId};
 use replication::{Applied, Leadership, RangeDescriptor, ReplicaPlace, ReplicationError};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -123,7 +123,7 @@ impl RangeSender {
         self.cache.get(range)
     }
 
-    /// Splits `descriptor`'s range at its leader. Without `owners`, the boundary is owned by its own key.
+    /// Splits `descriptor`'s range at its leader, if it still has that generation. Without `owners`, the boundary is owned by its own key.
     pub(crate) async fn split(
         &self,
         descriptor: &RangeDescriptor,
@@ -131,17 +131,23 @@ impl RangeSender {
         right: RangeId,
         owners: Option<Vec<Key>>,
     ) -> Result<(), RangeError> {
-        let range = descriptor.range;
+        let (range, generation) = (descriptor.range, descriptor.generation);
         let started = Instant::now();
         let mut attempt = 0;
         loop {
             let outcome = match self.target(descriptor, None, attempt) {
                 Some(Target::Here(_)) => {
-                    self.split_here(range, at.clone(), right, owners.clone()).await
+                    self.split_here(range, Some(generation), at.clone(), right, owners.clone())
+                        .await
                 }
                 Some(Target::There(place)) => {
                     let at = at.clone();
                     let payload = encode(&match owners.clone() {
+                        owners
+                            if self.transport.cluster_version().allows(Feature::FencedSplits) =>
+                        {
+                            Envelope::SplitAtGeneration { range, generation, at, right, owners }
+                        }
                         None => Envelope::Split { range, at, right },
                         Some(owners) => Envelope::SplitWithOwners { range, at, right, owners },
                     });
@@ -187,9 +193,12 @@ impl RangeSender {
         }
     }
 
+    /// A request may arrive twice, the second time after `right` was merged away. No replica of it could then be created, and its
+    /// keys would be lost. `generation` rules that out. A node of the previous release sends none, and this node's records must do.
     pub(crate) async fn split_here(
         &self,
         range: RangeId,
+        generation: Option<Generation>,
         at: Key,
         right: RangeId,
         owners: Option<Vec<Key>>,
@@ -198,13 +207,15 @@ impl RangeSender {
             return Err(RangeError::NotLeader { range, leader: None });
         };
         let descriptor = replica.descriptor();
-        if !descriptor.span.contains(&at) || descriptor.span.start == at {
+        if !descriptor.span.contains(&at)
+            || descriptor.span.start == at
+            || generation.is_some_and(|own| own < descriptor.generation)
+            || self.store.has_known(right)
+        {
             return Err(RangeError::WrongRange { actual: Some((*descriptor).clone()) });
         }
-        let applied = match owners {
-            None => replica.split(at, right).await?,
-            Some(owners) => replica.split_with_owners(at, right, owners).await?,
-        };
+        let generation = generation.unwrap_or(descriptor.generation);
+        let applied = replica.split_at_generation(generation, at, right, owners).await?;
         match applied {
             Applied::Ok => Ok(()),
             Applied::StaleGeneration { .. } | Applied::StaleTerm => {

@@ -91,6 +91,14 @@ pub(crate) enum Envelope {
     },
     /// From the oracle to the holder of an epoch lease. Needs cluster version 8.
     RevokeLease,
+    /// As `Split` or `SplitWithOwners`, but only under this generation. Needs cluster version 9.
+    SplitAtGeneration {
+        range: RangeId,
+        generation: core_domain::Generation,
+        at: Key,
+        right: RangeId,
+        owners: Option<Vec<Key>>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,10 +150,13 @@ impl Handler for RangeService {
                 Reply::Located(located(sender.store.filled_replica(range)))
             }
             Envelope::Split { range, at, right } => {
-                Reply::Split(sender.split_here(range, at, right, None).await)
+                Reply::Split(sender.split_here(range, None, at, right, None).await)
             }
             Envelope::SplitWithOwners { range, at, right, owners } => {
-                Reply::Split(sender.split_here(range, at, right, Some(owners)).await)
+                Reply::Split(sender.split_here(range, None, at, right, Some(owners)).await)
+            }
+            Envelope::SplitAtGeneration { range, generation, at, right, owners } => {
+                Reply::Split(sender.split_here(range, Some(generation), at, right, owners).await)
             }
             Envelope::Transfer { range, node } => {
                 // A task of its own: a caller that goes away must not leave it half done.

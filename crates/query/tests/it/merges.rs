@@ -325,3 +325,23 @@ async fn a_search_for_an_outcome_finds_a_range_that_split_off_unnoticed() {
     let committed = txn.commit().await.unwrap().timestamp;
     assert_eq!(cluster.kv(4).txn_status(txn.id()).await, Ok(TxnStatus::Committed(committed)));
 }
+
+#[apply(simulated!)]
+async fn a_split_that_is_repeated_after_its_merge_is_refused() {
+    let (mut cluster, right) = two_ranges(&[1, 2, 3], SendTuning::default()).await;
+    cluster.add(4).await;
+    let left = cluster.nodes[&1].store.group(DATA_RANGE).unwrap();
+    let earlier = left.descriptor();
+    cluster.merge(1, &key("m")).await;
+    until_gone(&cluster, right).await;
+
+    // By its generation, or else by the id of its right half.
+    for (range, id) in [(earlier, RangeId(9999)), (left.descriptor(), right)] {
+        for via in [1, 2, 3, 4] {
+            let kv = cluster.kv(via);
+            let outcome = kv.placement().boundaries.try_split(&range, &key("m"), id, None).await;
+            assert!(matches!(outcome, Err(RangeError::WrongRange { .. })), "{outcome:?}");
+        }
+    }
+    assert_rows(&cluster, 4).await;
+}

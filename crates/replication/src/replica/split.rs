@@ -5,7 +5,7 @@ use crate::boundary::BoundaryCommand;
 use crate::command::{Applied, Body, Command};
 use crate::error::Result;
 use core_domain::probes::CodeProbe;
-use core_domain::{Key, RangeId};
+use core_domain::{Generation, Key, RangeId};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
@@ -16,21 +16,21 @@ impl Replica {
     /// The other replicas may apply it, and elect a leader of the right half, while it still waits to be
     /// applied here. Reads are confirmed until then, which waits for what is committed (protocol.md, rule 9).
     pub async fn split(self: &Arc<Self>, at: Key, right: RangeId) -> Result<Applied> {
-        self.propose_split(Body::Split { at, right }).await
+        self.split_at_generation(self.descriptor().generation, at, right, None).await
     }
 
-    /// As [`split`](Self::split), and the new boundary has `owners` (`boundary.rs`).
-    pub async fn split_with_owners(
+    /// As [`split`](Self::split), but refused under any other `generation`. The new boundary has `owners` (`boundary.rs`), or else its own key.
+    pub async fn split_at_generation(
         self: &Arc<Self>,
+        generation: Generation,
         at: Key,
         right: RangeId,
-        owners: Vec<Key>,
+        owners: Option<Vec<Key>>,
     ) -> Result<Applied> {
-        self.propose_split(Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners })))
-            .await
-    }
-
-    async fn propose_split(self: &Arc<Self>, body: Body) -> Result<Applied> {
+        let body = match owners {
+            None => Body::Split { at, right },
+            Some(owners) => Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners })),
+        };
         let _moving = self.moving.lock().await;
         self.refuse_frozen()?;
         let _no_guests = self.guests.write().await;
@@ -42,7 +42,6 @@ impl Replica {
         CodeProbe::SplitProposed.reach();
         let (is_decided, decision) = oneshot::channel();
         tokio::spawn(self.clone().regain_lease(term, decision));
-        let generation = self.descriptor().generation;
         // In this term or not at all: another leader would not know of it.
         let applied = self.propose(&Command { range: self.range, generation, term, body }).await;
         let certain = applied.as_ref().map_or_else(|error| error.is_not_applied(), |_| true);
