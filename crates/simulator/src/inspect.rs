@@ -50,6 +50,21 @@ pub async fn health(machine: &Machine) -> Finding<Health> {
     health.ok_or_else(|| format!("m{} has stopped", machine.index))
 }
 
+/// A line for each replica that has `key`.
+fn replicas_at(nodes: &[&Serving], key: &Key) -> String {
+    let replicas = nodes.iter().filter_map(|node| node.components.store.group_at(key));
+    let lines = replicas.map(|own| {
+        let (state, applied) = (own.leadership(), own.applied_index());
+        format!(
+            "\n  on {}: {state:?} in term {}, at {applied:?}, {:?}",
+            own.node(),
+            own.current_term(),
+            own.descriptor()
+        )
+    });
+    lines.collect::<Vec<_>>().concat()
+}
+
 /// The led ranges cover the keyspace, and each has as many intact, current voters as the machines allow.
 pub fn replicas_are_complete(world: &World) -> Finding {
     if let Some(machine) = world.machines().iter().find(|it| it.disk().has_damaged_file()) {
@@ -66,7 +81,11 @@ pub fn replicas_are_complete(world: &World) -> Finding {
     for leader in leaders {
         let descriptor = leader.descriptor();
         if next.as_ref() != Some(&descriptor.span.start) {
-            return Err(format!("the keys before {} have no leader, or two", descriptor.range));
+            let replicas = next.map(|key| replicas_at(&nodes, &key)).unwrap_or_default();
+            return Err(format!(
+                "the keys before {} have no leader, or two{replicas}",
+                descriptor.range
+            ));
         }
         next = Some(descriptor.span.end.clone()).filter(|end| !end.is_empty());
         let is_current = |node| node == leader.node() || leader.has_caught_up(node);
