@@ -294,6 +294,13 @@ impl<'j> Search<'j> {
         }
         let is_own = |col: Col| member.tree.own.contains(&col);
         let key = |condition: &'j Expr| {
+            // Other conditions equate the row's key, on which that `xmin` depends.
+            let xmins = crate::rewrite::ctid::compared_xmins(condition).into_iter().flatten();
+            if let [own] =
+                Vec::from_iter(xmins.filter(|own| key_column(own).is_some_and(is_own)))[..]
+            {
+                return Some(own);
+            }
             let (other, own) = split_sides(condition, Comparison::Eq, |col| !is_own(col), is_own)?;
             let is_joined = self.joins.members.iter().any(|member| member.tree.is_read_by(other));
             (is_joined && key_column(own).is_some()).then_some(own)

@@ -30,6 +30,14 @@ pub(super) fn by_keys(conjuncts: &mut Vec<Expr>) -> Result<()> {
     Ok(())
 }
 
+/// The `xmin` of both rows, if `condition` compares their `ctid`s and [`by_keys`] has added the equalities of their keys.
+pub(crate) fn compared_xmins(condition: &Expr) -> Option<[&Expr; 2]> {
+    let Expr::Call { func, args, .. } = condition else { return None };
+    let [a, b] = &args[..] else { return None };
+    let is_by_keys = func.def.name == "tid_matches" && has_same_types(key_of(a), key_of(b));
+    is_by_keys.then(|| [a, b].map(|ctid| ctid.children()[1]))
+}
+
 /// What a `ctid` is compared with.
 enum Wanted {
     One(Expr),

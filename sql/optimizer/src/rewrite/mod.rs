@@ -4,7 +4,7 @@
 //! Volatile conditions stay where they are.
 
 mod barrier;
-mod ctid;
+pub(crate) mod ctid;
 mod guards;
 pub(crate) mod join_graph;
 
