@@ -555,24 +555,31 @@ impl Targets<'_> {
         };
         let is_hidden = self.leaf.row_keys.is_hidden();
         // A row as FROM joins it: with the hidden row id that it has kept, and those beside it.
-        let whole = |row: &Row, answered: &Row| -> Row {
+        let whole = |(row, xmin): &Version, answered: &Row| -> Row {
             let key = key_width - usize::from(is_hidden || self.code.table.covers_others());
-            row[..self.code.width()].iter().chain(&answered[key..]).cloned().collect()
+            let width = self.code.width();
+            let mut whole: Row = row[..width].iter().chain(&answered[key..]).cloned().collect();
+            if let Some(xmin) = xmin {
+                whole[width + self.xmin_at(key_width) - key..][..2].fill(xmin.clone());
+            }
+            whole
         };
         let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
-        let mut versions: HashMap<Key, (Row, Row, Lineage)> = HashMap::with_capacity(changed.len());
+        let mut versions: HashMap<Key, (Version, Version, Lineage)> =
+            HashMap::with_capacity(changed.len());
         let mut answers = Vec::with_capacity(changed.len());
         for (Target { key, old: newest, lineage, extra: answer, .. }, seen) in
             changed.into_iter().zip(seen)
         {
             if let Some(seen) = seen {
-                versions.insert(key.clone(), (self.decode(&seen)?, newest, lineage));
-                let mut others = self.partners.get(&key).cloned().unwrap_or_default();
-                for other in others.iter_mut().filter(|_| has_xmin) {
-                    let at = self.xmin_at(key_width);
-                    other[at..at + 2].clone_from_slice(&answer[at..at + 2]);
-                }
+                let old = (
+                    self.decode(&seen)?,
+                    if has_xmin { Some(self.leaf.view(&seen)?.xmin()?) } else { None },
+                );
+                let newest = (newest, has_xmin.then(|| answer[self.xmin_at(key_width)].clone()));
+                versions.insert(key.clone(), (old, newest, lineage));
+                let others = self.partners.get(&key).cloned().unwrap_or_default();
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
         }
@@ -606,7 +613,7 @@ impl Targets<'_> {
             let found = self.ask(&rel.over_changed_rows(&old, &new, &key_columns)).await?;
             for (key, mut answer) in found {
                 // Beside several it is changed once.
-                if let Some((_, newest, lineage)) = versions.remove(&key) {
+                if let Some((_, (newest, _), lineage)) = versions.remove(&key) {
                     let extra = answer.split_off(key_width);
                     targets.push(Target { key, old: newest, lineage, extra, has_changed: true });
                 }
@@ -627,6 +634,9 @@ impl Targets<'_> {
         found.into_iter().map(|row| Ok((self.key_of(&row, key_width)?, row))).collect()
     }
 }
+
+/// A version of a row, with its `xmin` if the query reads that.
+type Version = (Row, Option<Datum>);
 
 /// Puts a changed row's `xmin` into its one or two places at the start of `row`.
 ///
