@@ -111,7 +111,7 @@ fn between_figures(from: FigureType, to: FigureType) -> Option<CoercionContext> 
 
 /// I/O conversions: anything to a string type on assignment, a string type to anything explicitly.
 fn by_text(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
-    if *to == SqlType::Void || *from == SqlType::Void {
+    if *to == SqlType::Void {
         return None;
     }
     if is_string(to) {
