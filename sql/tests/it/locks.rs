@@ -645,3 +645,17 @@ async fn on_conflict_brings_no_deleted_row_back() {
         assert_eq!(found, b.run("select id from t where a + 0 = 4").await);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deadlock_through_an_altered_sequence_is_found() {
+    let db = Database::new();
+    let (mut migration, mut writer) = (db.connect().await, db.connect().await);
+    migration.run("create table t (id serial); insert into t default values").await;
+    migration.run("begin; alter sequence t_id_seq as bigint").await;
+    writer.run("begin; lock t in row exclusive mode").await;
+    let writer = tokio::spawn(async move { writer.run("insert into t default values").await });
+    let answers =
+        (migration.run("alter table t alter id type bigint").await, writer.await.unwrap());
+    let [first, second] = [&answers.0, &answers.1].map(|own| own.starts_with("ERROR 40P01"));
+    assert_ne!(first, second, "{answers:?}");
+}

@@ -39,9 +39,12 @@ fn a_client_that_changes_nodes_gets_consecutive_values(site: Site) {
     let descents =
         "SELECT count(*) FROM (SELECT n < lag(n) OVER (ORDER BY id) FROM t) s (d) WHERE d";
     assert_eq!(sessions[A].rows(descents), ["0"]);
-    let has_no_gap =
-        "SELECT count(*) = max(id) AND max(id) = (SELECT last_value FROM t_id_seq) FROM t";
-    assert_eq!(sessions[B].rows(has_no_gap), ["t"]);
+    let gaps = "SELECT * FROM (SELECT n, id - lag(id, 1, 0) OVER (ORDER BY id) FROM t) s (n, step) WHERE step > 1";
+    assert_eq!(sessions[B].rows(gaps), [""; 0]);
+    assert_eq!(
+        sessions[B].rows("SELECT last_value - (SELECT max(id) FROM t) FROM t_id_seq"),
+        ["0"]
+    );
     sessions[A].commit("ALTER SEQUENCE t_id_seq INCREMENT 10");
     assert_eq!(sessions[B].rows("SELECT nextval('t_id_seq') - max(id) FROM t"), ["10"]);
 }

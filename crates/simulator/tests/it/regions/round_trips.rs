@@ -60,12 +60,16 @@ fn statements_wait_for_no_more_round_trips_than_the_manual_says(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn ordered_values_cost_an_insert_one_round_trip(site: Site) {
-    let regions = Regions::start(site, "CREATE TABLE t (a serial, b serial, n int)");
+    let regions = Regions::start(
+        site,
+        "CREATE TABLE t (a serial PRIMARY KEY, b serial, n int); CREATE TABLE keyless (a serial, n int)",
+    );
     regions.lead_tables(A);
     let (home, remote) = (&mut regions.session(A), &mut regions.session(C));
     let (one, three) = ("INSERT INTO t (n) VALUES ($n)", "INSERT INTO t (n) VALUES (1), (2), ($n)");
     assert_round_trips(home, &[one], [1, 0]);
-    assert_round_trips(remote, &["INSERT INTO t VALUES (0, 0, $n)"], [2, 0]);
+    assert_round_trips(remote, &["INSERT INTO t VALUES (-$n - 1, 0, 0)"], [2, 0]);
+    assert_round_trips(remote, &["INSERT INTO keyless (n) VALUES ($n)"], [3, 1]);
     assert_round_trips(remote, &[one], [3, 1]);
     assert_round_trips(remote, &[three], [3, 1]);
     remote.run("SET consistency = causal");
