@@ -139,6 +139,7 @@ pub fn set_default(
 /// SET NOT NULL; existing rows are to be checked.
 pub fn set_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
     let (mut was, name) = (true, not_null::take_invalid_not_null(change, table, column)?);
+    let name = name.or(not_null::other_name(&*change.table(table)?, column));
     let id = edit_column(change, table, column, |column, _| {
         was = column.not_null;
         column.not_null_name = column.not_null_name.take().or(name);

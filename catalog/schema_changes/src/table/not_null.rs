@@ -23,12 +23,13 @@ pub fn add_not_null(
     column: &str,
     name: Option<&str>,
 ) -> Result<()> {
+    let chosen = other_name(&*change.table(table)?, column);
     column::set_not_null(change, table, column)?;
     let Some(name) = name else { return Ok(()) };
     let own = change.table(table)?;
     let given = own.column_named(column).and_then(|(_, found)| found.not_null_name.as_deref());
     let has_parent = own.parent().is_some() || !own.inheritance.parents.is_empty();
-    if given.is_some_and(|given| given != name) && !has_parent {
+    if given.is_some_and(|given| given != name) && !has_parent && chosen.is_none() {
         let message = format!(
             "cannot create not-null constraint \"{name}\" on column \"{column}\" of table \"{}\"",
             own.name
@@ -73,6 +74,15 @@ pub fn add_invalid_not_null(
         ..NewCheck::default()
     };
     constraint::add_check(change, table, check).map(drop)
+}
+
+/// The name for a new NOT NULL of `column`, if another constraint has the usual one. Migrations give that to the check that
+/// comes before SET NOT NULL.
+pub(super) fn other_name(table: &TableDescriptor, column: &str) -> Option<String> {
+    table.column_named(column).filter(|(_, own)| !own.not_null)?;
+    let name =
+        free_name(&table.name, column, "not_null", |name| table.constraint_named(name).is_some());
+    Some(name).filter(|name| !name.ends_with("not_null"))
 }
 
 /// Takes the NOT VALID constraint off `column` in `table` alone. Returns its name.
