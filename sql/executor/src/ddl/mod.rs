@@ -335,7 +335,9 @@ async fn carry_out(
     }
     let kv = &*ctx.host.shared().kv;
     for sequence in more.altered_sequences.iter().filter_map(|oid| old.sequence(*oid)) {
-        if ordered::can_order(kv, sequence) {
+        // A restart voids the counter's values when it commits, and so leaves no gap if it does not.
+        let restarts = more.sequence_values.iter().any(|(oid, _)| *oid == sequence.oid);
+        if ordered::can_order(kv, sequence) && !restarts {
             let locked = LockedSequence::lock(&*ctx.txn, sequence.oid, sequence.key(), ctx.wait());
             ordered::close(kv, sequence, locked.await?).await?;
         }
