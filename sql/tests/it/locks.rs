@@ -186,8 +186,12 @@ async fn a_long_query_is_cancelled_or_its_session_ended() {
         let mut b = db.connect().await;
         let pid = b.session.backend_key().0;
         let b = tokio::spawn(async move { b.run(long).await });
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        assert!(!b.is_finished(), "it is over");
+        let is_active =
+            format!("select 1 from pg_stat_activity where pid = {pid} and state = 'active'");
+        while a.run(&is_active).await != "1\nSELECT 1" {
+            assert!(!b.is_finished(), "it is over");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
         let began = Instant::now();
         assert_eq!(a.run(&format!("select {function}({pid})")).await, TAKEN);
         assert_eq!(b.await.unwrap(), answer);
