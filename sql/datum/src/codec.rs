@@ -24,7 +24,8 @@
 //!
 //! Items carry a varint: 0 for NULL, else their length plus one.
 
-use crate::varint::{push_varint, read_sized, read_varint};
+pub use crate::varint::read_int;
+use crate::varint::{push_int, push_varint, read_sized, read_varint};
 use crate::{
     ArrayDim, ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Jsonb, Multirange, Numeric,
     Range, Result, SqlType, TsVector, binary,
@@ -130,16 +131,6 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
             }
         }
     }
-}
-
-/// As few little endian bytes as keep the value and its sign.
-fn push_int(v: i64, out: &mut Vec<u8>) {
-    if v == 0 {
-        return;
-    }
-    let significant_bits = 65 - if v < 0 { v.leading_ones() } else { v.leading_zeros() };
-    let bytes = significant_bits.div_ceil(8) as usize;
-    out.extend_from_slice(&v.to_le_bytes()[..bytes]);
 }
 
 fn push_numeric(n: &Numeric, out: &mut Vec<u8>) {
@@ -348,15 +339,6 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
             None => defined.value_with_key(input)?,
         },
     })
-}
-
-/// Sign-extends; `None` beyond eight bytes.
-#[inline]
-pub fn read_int(input: &[u8]) -> Option<i64> {
-    let Some((last, lower)) = input.split_last() else { return Some(0) };
-    let append = |number: i64, byte: &u8| number << 8 | i64::from(*byte);
-    (input.len() <= size_of::<i64>())
-        .then(|| lower.iter().rev().fold(i64::from(*last as i8), append))
 }
 
 /// `None` if the payload is damaged.

@@ -64,7 +64,7 @@ pub struct TypeContext {
     pub is_upgrading: bool,
     /// The session's handles for the `ctid`s of rows.
     #[serde(skip)]
-    pub tids: Option<std::sync::Arc<crate::tid::short::Handles>>,
+    pub tids: Option<std::sync::Arc<crate::tid_handles::Handles>>,
     /// Transaction start in microseconds since 1970 UTC: what `'now'`, `'today'` and friends read.
     pub now: i64,
 }

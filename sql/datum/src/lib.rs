@@ -74,6 +74,8 @@ pub mod seeded_hash;
 mod since;
 pub mod text;
 pub mod tid;
+pub mod tid_handles;
+pub mod tid_keys;
 mod types;
 pub mod typmod;
 mod value;

@@ -5,7 +5,7 @@ use crate::table_code::{TableCode, row_key};
 use catalog::{RowKey, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::{Key, LockMode, LockedValue};
-use datum::{Datum, SqlType, tid};
+use datum::{Datum, SqlType, tid_keys};
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub fn locate(
                     leaf.index_keys(index).into_iter().map(|(_, ty)| ty.ty.clone()).collect()
                 }
             };
-            row_key(&code, &tid::key(ctid, &types).ok_or_else(unlocated)?)?
+            row_key(&code, &tid_keys::key(ctid, &types).ok_or_else(unlocated)?)?
         }
         _ => code.row_keys.of_row(&reordered(row, parent, leaf))?,
     };

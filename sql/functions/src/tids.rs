@@ -1,6 +1,6 @@
 //! The functions from which the binder computes `ctid`, and by which the optimizer finds rows by it.
 
-use datum::{ArrayValue, Datum, SqlType, tid};
+use datum::{ArrayValue, Datum, SqlType, tid, tid_keys};
 use expr::Result;
 use expr::registry::Registry;
 use sql_error::{SqlError, sqlstate};
@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 
 pub(crate) fn register(r: &mut Registry) {
-    r.strict("tid_of_key(any...) tid", |args, _| Ok(tid::of_key(args)));
+    r.strict("tid_of_key(any...) tid", |args, _| Ok(tid_keys::of_key(args)));
     r.strict("tid_with_version(tid, xid) tid", |args, call| {
         // A node of the previous release would find no row for it.
         Ok(match (&args[1], call.ctx.types.is_upgrading) {
@@ -114,8 +114,8 @@ fn place(tid: &Datum) -> Result<Datum> {
 /// NULL if no row can have `tid`, or the type is none whose bytes are checked when they are read.
 fn key_part(tid: &Datum, at: &Datum, ty: &SqlType) -> Result<Datum> {
     let at = at.as_i64().and_then(|at| usize::try_from(at).ok());
-    match at.filter(|_| !tid.is_null() && tid::can_be_key_part(ty)) {
-        Some(at) => Ok(tid::key_part(bytes(tid)?, at, ty).unwrap_or(Datum::Null)),
+    match at.filter(|_| !tid.is_null() && tid_keys::can_be_key_part(ty)) {
+        Some(at) => Ok(tid_keys::key_part(bytes(tid)?, at, ty).unwrap_or(Datum::Null)),
         None => Ok(Datum::Null),
     }
 }

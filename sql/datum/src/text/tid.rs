@@ -1,12 +1,10 @@
 //! The text form of a [`tid`](crate::tid), and which bytes are one.
 
-use crate::tid::short;
+use crate::tid::{SHORT_BYTES, short};
 use crate::{Datum, TypeContext};
 use sql_error::SqlError;
 use std::fmt::Write;
 use std::sync::Arc;
-
-pub(crate) const SHORT_BYTES: usize = 6;
 
 /// # Errors
 /// 22P02.

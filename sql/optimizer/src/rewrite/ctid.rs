@@ -7,7 +7,7 @@
 //! `tid_matches` also accepts a value without a version, which `=` would not find.
 
 use crate::conditions::{comparison, with_resolver};
-use datum::{SqlType, tid};
+use datum::{SqlType, tid_keys};
 use expr::{Comparison, Expr};
 use syntax::Result;
 
@@ -87,7 +87,8 @@ fn implied(conjunct: &Expr) -> Result<Vec<Expr>> {
         return Ok(Vec::new());
     };
     let key = key_of(ctid);
-    let readable = key.iter().zip(0..).filter(|(part, _)| tid::can_be_key_part(part.sql_type()));
+    let readable =
+        key.iter().zip(0..).filter(|(part, _)| tid_keys::can_be_key_part(part.sql_type()));
     let part_of = |name: &str, tid: &Expr, (part, at): (&Expr, i32)| {
         call(name, vec![tid.clone(), Expr::int4(at), Expr::null(part.sql_type().clone())])
     };

@@ -32,7 +32,7 @@ use crate::system::SystemSettings;
 use crate::{domain, version};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
-use datum::tid::short::Handles;
+use datum::tid_handles::Handles;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
 use plan::optimize::{Executor, Options, VectorIndexes};
 use sql_error::{SqlError, SqlResult, sqlstate};
