@@ -370,6 +370,8 @@ impl Session {
                 error = tokio::task::coop::unconstrained(core.limit_reached(ctx.limits)) => return Err(error),
             }
         }
+        // What it gives back reaches the oracle before the client can ask another node.
+        self.core.end_reservations();
         self.commit().await?;
         Ok(outcome)
     }
