@@ -127,6 +127,9 @@ pub trait TransactionHost {
     /// Where new rows of `table` get their hidden ids.
     fn row_id_source(&self, table: &TableDescriptor) -> crate::sequence::Source;
 
+    /// Ids for `count` new rows of `table`, if the statement got them together with the values of its sequences.
+    fn take_reserved_row_ids(&self, table: u32, count: usize) -> Option<std::ops::Range<i64>>;
+
     /// Whether other nodes know the table in this form. They do not if it is temporary, or if the transaction has changed it.
     fn is_committed(&self, table: &Arc<TableDescriptor>) -> bool;
 }

@@ -494,6 +494,11 @@ impl<'a> Writer<'a> {
     /// Completes new rows and works out where they go.
     pub(super) async fn place(&self, rows: Vec<Row>, rules: &Rules<'_>) -> SqlResult<Vec<Placed>> {
         let hidden = match self.code.row_keys.is_hidden() {
+            true if let Some(ids) =
+                self.ctx.host.take_reserved_row_ids(self.code.table.oid, rows.len()) =>
+            {
+                ids
+            }
             true => {
                 let (host, min) = (&self.ctx.host, self.code.table.row_id_min);
                 host.shared()

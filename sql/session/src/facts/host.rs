@@ -104,6 +104,13 @@ impl TransactionHost for Facts {
         self.core.row_id_source(table, self.sequence_order, &*self.server.kv, &*self.txn)
     }
 
+    fn take_reserved_row_ids(&self, table: u32, count: usize) -> Option<std::ops::Range<i64>> {
+        let fits = |own: &mut (u32, std::ops::Range<i64>)| {
+            own.0 == table && own.1.end - own.1.start == count as i64
+        };
+        self.core.sequences.lock().row_ids.take_if(fits).map(|(_, ids)| ids)
+    }
+
     fn in_block(&self) -> bool {
         self.in_block
     }

@@ -25,6 +25,8 @@ pub(crate) struct SessionSequences {
     pub unused: Vec<(u32, Taken)>,
     /// At most one for each sequence.
     reservations: Vec<Reservation>,
+    /// A table without a primary key, and the ids that were reserved for the statement's rows.
+    pub row_ids: Option<(Oid, std::ops::Range<i64>)>,
     /// For how many rows the statement is about to compute defaults.
     pub rows_expected: u64,
 }
@@ -62,7 +64,7 @@ impl SequenceUse {
 impl SessionSequences {
     fn end_reservations(&mut self) {
         self.reservations.clear();
-        self.rows_expected = 0;
+        (self.rows_expected, self.row_ids) = (0, None);
     }
 }
 

@@ -9,14 +9,15 @@ use crate::prepared::VersionedPlan;
 use crate::session_core::SessionCore;
 use crate::session_core::sequences::{Reserving, SequenceOrder};
 use crate::state::Session;
-use catalog::Oid;
+use catalog::{Oid, RowKey, TableDescriptor};
 use core_domain::time::cluster_micros;
 use core_domain::{KvStore, KvTransaction};
 use executor::execution::ExecContext;
 use executor::sequence::{self, Sequences, Source, Taken};
 use expr::SessionFacts;
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use parking_lot::Mutex;
+use plan::{InsertOp, InsertSource, Plan, WriteOp};
 use sql_error::{SqlError, SqlResult};
 
 /// Takes the ordered values that the rows of an INSERT need with one request, so that no thread blocks for them.
@@ -38,15 +39,33 @@ pub(super) async fn reserve_values(
             Source::Node => None,
         }
     });
-    let reservations = tokio::select! {
+    let row_ids = async {
+        let Some((table, count)) = keyless_rows(&plan.planned.plan) else { return Ok(None) };
+        let source = core.row_id_source(table, order, &*server.kv, &*ctx.txn);
+        let ids = server.shared.numbers.row_ids(count, table.row_id_min, source).await?;
+        Ok(Some((table.oid, ids)))
+    };
+    let (reservations, row_ids) = tokio::select! {
         biased;
-        reservations = try_join_all(requests) => reservations?,
+        both = try_join(try_join_all(requests), row_ids) => both?,
         error = core.limit_reached(ctx.limits) => return Err(error),
     };
     for reservation in reservations.into_iter().flatten() {
         core.keep_reservation(reservation, &reserving);
     }
+    core.sequences.lock().row_ids = row_ids;
     Ok(reserving)
+}
+
+/// The table and the number of rows, if `plan` inserts VALUES that need hidden row ids.
+fn keyless_rows(plan: &Plan) -> Option<(&TableDescriptor, usize)> {
+    let Plan::Write(write) = plan else { return None };
+    let WriteOp::Insert(InsertOp { source: InsertSource::Values(rows), .. }) = &write.op else {
+        return None;
+    };
+    let is_keyless =
+        write.table.row_key() == RowKey::Hidden && !write.table.is_partitioned() && !write.instead;
+    is_keyless.then_some((&write.table, rows.len()))
 }
 
 pub(crate) struct TentativeValues<'a> {

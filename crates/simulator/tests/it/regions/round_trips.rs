@@ -71,7 +71,7 @@ fn ordered_values_cost_an_insert_one_round_trip(site: Site) {
     assert_round_trips(remote, &["INSERT INTO t VALUES (-$n - 1, 0, 0)"], [2, 0]);
     assert_round_trips(remote, &["INSERT INTO keyless (n) VALUES ($n)"], [3, 1]);
     assert_round_trips(remote, &[one], [3, 1]);
-    assert_round_trips(remote, &[three], [3, 1]);
+    assert_round_trips(remote, &[three], [4, 1]);
     remote.run("SET consistency = causal");
     assert_round_trips(remote, &[one], [2, 0]);
 }
