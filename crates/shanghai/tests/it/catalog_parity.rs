@@ -129,8 +129,9 @@ fn system_relations_have_the_columns_of_postgresql() {
 fn what_is_absent_is_refused_by_name() {
     let node = crate::node();
     let mut statements = Vec::new();
-    // The binder answers `pg_collation_for` itself.
-    for entry in absent::entries(Kind::Function).filter(|entry| *entry != "pg_collation_for/1") {
+    // The binder answers the first itself, and takes the others for casts, which any type has.
+    let answered = ["pg_collation_for/1", "bpchar/1", "name/1", "text/1", "varchar/1"];
+    for entry in absent::entries(Kind::Function).filter(|entry| !answered.contains(entry)) {
         let Some((name, count)) = entry.split_once('/') else { continue };
         let arguments = vec!["NULL::void"; count.parse().unwrap()].join(", ");
         statements.push((format!("SELECT pg_catalog.\"{name}\"({arguments})"), name));
