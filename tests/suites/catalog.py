@@ -1,11 +1,15 @@
 """The suites: where each is installed, the databases that it needs, and the command that runs it.
 
-`scripts/setup-tests suites` installs them. Commands run in the sandbox, where the variables PGHOST, PGPORT, PGUSER and
-PGDATABASE name the server, and the files of `config` are in the directory `CONFIG`.
+`scripts/setup-tests suites` installs other projects' tests. Each file in `programs` is a suite too, and is installed when
+it is selected. Commands run in the sandbox, where the variables PGHOST, PGPORT, PGUSER and PGDATABASE name the server, and
+the files of `config` are in the directory `CONFIG`.
 """
 
+import ast
 from dataclasses import dataclass, field
 from pathlib import Path
+
+from installation import Installation
 
 HOME = Path.home() / ".cache/shanghai/suites"
 SOURCES = HOME / "sources"
@@ -13,6 +17,13 @@ PYTHON = HOME / "python"
 # The sandbox mounts a directory of the run here.
 SCRATCH = Path("/tmp")
 CONFIG = SCRATCH / "config"
+PROGRAMS = Path(__file__).with_name("programs")
+
+
+@dataclass(frozen=True)
+class Program:
+    source: Path
+    installation: Installation
 
 
 @dataclass(frozen=True)
@@ -28,6 +39,8 @@ class Suite:
     # Databases that the suite creates itself, and leaves behind if it is killed.
     own_databases: list[str] = field(default_factory=list)
     environment: dict[str, str] = field(default_factory=dict)
+    # If set, the tests are steps that build on each other: all of them run, and PostgreSQL must pass them all.
+    program: Program | None = None
 
 
 def rails() -> Suite:
@@ -113,6 +126,27 @@ def asyncpg() -> Suite:
     )
 
 
+def program(source: Path) -> Suite:
+    """Reads the file's constants without running it, since its imports exist only in its own installation."""
+    declared = {
+        name: ast.literal_eval(statement.value)
+        for statement in ast.parse(source.read_text(), source).body
+        if isinstance(statement, ast.Assign)
+        and (name := ast.unparse(statement.targets[0])) in ("PIP", "NPM", "CONDA", "DEBIAN", "ENVIRONMENT", "DATABASES")
+    }
+    prefix = HOME / "programs" / source.stem
+    packages = {kind: declared.get(kind.upper(), []) for kind in ("pip", "npm", "conda", "debian")}
+    environment = {"PROGRAM_PREFIX": str(prefix), "NODE_PATH": f"{prefix}/node_modules", "DO_NOT_TRACK": "1"}
+    return Suite(
+        f"program-{source.stem.replace('_', '-')}",
+        prefix,
+        [f"{prefix}/python/bin/python", f"{CONFIG}/program.py", f"{CONFIG}/steps.py"],
+        [f"suites_{source.stem}", *declared.get("DATABASES", [])],
+        environment=environment | declared.get("ENVIRONMENT", {}),
+        program=Program(source, Installation(prefix, **packages)),
+    )
+
+
 DJANGO_QUERIES = """aggregation aggregation_regress annotations bulk_create constraints datetimes db_functions delete
     distinct_on_fields expressions expressions_case expressions_window filtered_relation indexes inspectdb introspection
     lookup model_fields ordering queries select_for_update transactions update"""
@@ -130,4 +164,5 @@ SUITES = [
     sqlalchemy("ranges", SQLALCHEMY_RANGES),
     psycopg(),
     asyncpg(),
+    *map(program, sorted(PROGRAMS.glob("*.py"))),
 ]

@@ -6,6 +6,7 @@ A reporter from `config` runs inside the suite's process, and shares two files i
 - `events.jsonl` gets a line when a test starts, and one or more with its outcome, of which the first counts.
 
 If a test hangs or ends the process, it fails, and the suite starts again on empty databases with the remaining tests.
+A program does not start again, since its steps build on each other.
 """
 
 import json
@@ -28,6 +29,8 @@ CONFIG_SOURCE = Path(__file__).with_name("config")
 RESTARTS_MAX = 20
 # Before its first test, a suite may take this many times a test's timeout to create its tables.
 SET_UP_TIMEOUTS = 10
+# A step of a program, such as all its migrations, may take this many times a test's timeout.
+STEP_TIMEOUTS = 5
 
 
 @dataclass(frozen=True)
@@ -56,6 +59,8 @@ class Run:
 def run_suite(suite: Suite, server: Server, selection: Selection, timeout_seconds: int, log: Path) -> Run:
     run = Run()
     log.write_text("")
+    if suite.program:
+        timeout_seconds *= STEP_TIMEOUTS
     try:
         for _ in range(RESTARTS_MAX + 1):
             drop_databases(suite, server)
@@ -83,6 +88,8 @@ def attempt(suite: Suite, server: Server, selection: Selection, timeout_seconds:
     with TemporaryDirectory(dir=HOME) as directory:
         scratch = Path(directory)
         shutil.copytree(CONFIG_SOURCE, scratch / CONFIG.name)
+        if suite.program:
+            shutil.copy(suite.program.source, scratch / CONFIG.name / "steps.py")
         finished = [*run.outcomes, *selection.excluded]
         (scratch / "selection.json").write_text(json.dumps({"parts": selection.parts, "finished": finished}))
         events = scratch / "events.jsonl"
@@ -110,13 +117,16 @@ def attempt(suite: Suite, server: Server, selection: Selection, timeout_seconds:
         return False
     reason = f"The suite ended: {last_error(log)}" if ended else f"Timed out after {timeout_seconds} s"
     run.outcomes.setdefault(last_started, Outcome("failed", reason))
-    return True
+    if suite.program:
+        run.interruption = f"{last_started} did not end"
+    return not suite.program
 
 
 def environment(suite: Suite, server: Server) -> dict[str, str]:
     """Nothing else is inherited, so that no proxy or PG variable of the caller applies."""
+    own_path = suite.program.installation.path() if suite.program else f"{PYTHON}/bin"
     return {
-        "PATH": f"{PYTHON}/bin:{os.environ['PATH']}:/usr/sbin",
+        "PATH": f"{own_path}:{os.environ['PATH']}:/usr/sbin",
         "HOME": str(CONFIG.parent),
         "LANG": "C.UTF-8",
         "PYTHONPATH": str(CONFIG),

@@ -48,11 +48,11 @@ def compare(suite: str, passed_on_reference: list[str], shanghai: Run, exclusion
 def table(comparisons: list[Comparison]) -> str:
     rows = [(each.suite, each.counted, len(each.lost), each.excluded) for each in comparisons]
     rows.append(("all", sum(row[1] for row in rows), sum(row[2] for row in rows), sum(row[3] for row in rows)))
-    lines = [f"{'suite':<18}{'PostgreSQL':>11}{'Shanghai':>10}{'share':>9}{'lost':>7}{'excluded':>10}"]
+    lines = [f"{'suite':<26}{'PostgreSQL':>11}{'Shanghai':>10}{'share':>9}{'lost':>7}{'excluded':>10}"]
     for suite, counted, lost, excluded in rows:
         # Rounded down, so that only a suite without losses shows 100 %.
         share = f"{(counted - lost) * 1000 // counted / 10} %" if counted else "-"
-        lines.append(f"{suite:<18}{counted:>11}{counted - lost:>10}{share:>9}{lost:>7}{excluded:>10}")
+        lines.append(f"{suite:<26}{counted:>11}{counted - lost:>10}{share:>9}{lost:>7}{excluded:>10}")
     return "\n".join(lines)
 
 

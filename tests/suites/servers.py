@@ -16,6 +16,18 @@ from urllib.parse import unquote, urlsplit
 
 START_SECONDS_MAX = 120
 STATEMENT_SECONDS_MAX = 300
+# Without health checks, so that a node that dies fails the suite.
+BALANCER = """\
+global
+    maxconn 2000
+listen shanghai
+    bind 127.0.0.1:{port}
+    mode tcp
+    balance roundrobin
+    timeout connect 30s
+    timeout client 1h
+    timeout server 1h
+"""
 
 
 class ServerError(Exception):
@@ -72,38 +84,60 @@ def new_postgresql(bin_directory: Path, first_port: int | None, log: Path) -> It
         command = [f"{bin_directory}/postgres", "-D", data, f"--port={port}", "--listen_addresses=127.0.0.1"]
         command += ["--unix_socket_directories=", "--max_prepared_transactions=100", "--fsync=off", "--timezone=UTC"]
         server = Server("127.0.0.1", port, "postgres", "postgres")
-        with running(command, server, data, log, signal.SIGQUIT, user):
+        with running(command, data, log, signal.SIGQUIT, user) as process:
+            wait_for(server, process, log)
             yield server
 
 
 @contextmanager
-def new_shanghai(binary: Path, first_port: int | None, log: Path) -> Iterator[Server]:
-    sql, http, rpc = ports(first_port, 3)
-    with TemporaryDirectory() as data:
-        command = [str(binary.resolve()), "start", f"--data-dir={data}/node", "--log=warn"]
-        command += [f"--sql-addr=127.0.0.1:{sql}", f"--http-addr=127.0.0.1:{http}", f"--rpc-addr=127.0.0.1:{rpc}"]
-        server = Server("127.0.0.1", sql, "shanghai", "shanghai")
-        with running(command, server, data, log, signal.SIGKILL):
-            yield server
+def new_shanghai(binary: Path, nodes: int, settings: list[str], first_port: int | None, logs: Path) -> Iterator[Server]:
+    """Several nodes stand behind HAProxy, which gives each new connection to the next one. `logs` starts the logs' names."""
+    balancer_port, *rest = ports(first_port, 1 + 3 * nodes)
+    sql, http, rpc = ([f"127.0.0.1:{port}" for port in rest[kind::3]] for kind in range(3))
+    servers = [Server("127.0.0.1", port, "shanghai", "shanghai") for port in rest[::3]]
+    with TemporaryDirectory() as data, ExitStack() as stack:
+        started = []
+        for node in range(nodes):
+            command = [str(binary.resolve()), "start", f"--data-dir={data}/{node}", "--log=warn"]
+            command += [f"--sql-addr={sql[node]}", f"--http-addr={http[node]}", f"--rpc-addr={rpc[node]}"]
+            command += [f"--set={setting}" for setting in ["privileges=enforced", *settings]]
+            if nodes > 1:
+                command.append(f"--join={','.join(rpc)}")
+            log = Path(f"{logs}-node{node + 1}.log")
+            started.append((stack.enter_context(running(command, data, log, signal.SIGKILL)), log))
+        for server, (process, log) in zip(servers, started, strict=True):
+            wait_for(server, process, log)
+        if nodes == 1:
+            yield servers[0]
+            return
+        lines = [BALANCER.format(port=balancer_port), *(f"    server n{n} {address}\n" for n, address in enumerate(sql))]
+        Path(data, "haproxy.cfg").write_text("".join(lines))
+        balancer, log = Server("127.0.0.1", balancer_port, "shanghai", "shanghai"), Path(f"{logs}-haproxy.log")
+        command = [shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", "haproxy.cfg"]
+        wait_for(balancer, stack.enter_context(running(command, data, log, signal.SIGKILL)), log)
+        yield balancer
 
 
 @contextmanager
 def running(
-    command: list[str], server: Server, directory: str, log: Path, stop: signal.Signals, user: str | None = None
-) -> Iterator[None]:
+    command: list[str], directory: str, log: Path, stop: signal.Signals, user: str | None = None
+) -> Iterator[subprocess.Popen[bytes]]:
     with (
         log.open("w") as output,
         subprocess.Popen(command, user=user, cwd=directory, stdout=output, stderr=output) as process,
     ):
         try:
-            deadline = time.monotonic() + START_SECONDS_MAX
-            while not answers(server):
-                if process.poll() is not None or time.monotonic() > deadline:
-                    sys.exit(f"{command[0]} did not start: see {log}")
-                time.sleep(0.2)
-            yield
+            yield process
         finally:
             process.send_signal(stop)
+
+
+def wait_for(server: Server, process: subprocess.Popen[bytes], log: Path) -> None:
+    deadline = time.monotonic() + START_SECONDS_MAX
+    while not answers(server):
+        if process.poll() is not None or time.monotonic() > deadline:
+            sys.exit(f"a server did not start: see {log}")
+        time.sleep(0.2)
 
 
 def answers(server: Server) -> bool:
