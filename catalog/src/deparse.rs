@@ -564,6 +564,32 @@ impl Names<'_> {
         })
     }
 
+    /// As `regconfig` and `regdictionary` print.
+    pub fn search_object(&self, catalog: &Catalog, oid: Oid) -> Option<String> {
+        let own = catalog.search_object(oid)?;
+        Some(match self.finds_search_object(catalog, oid)? {
+            true => quote_identifier(&own.name).into_owned(),
+            false => qualified(catalog, own.schema, &own.name),
+        })
+    }
+
+    /// The same for a value of `ty`, which names only one class of them.
+    pub fn regsearch(&self, catalog: &Catalog, ty: &datum::SqlType, oid: Oid) -> Option<String> {
+        let own = catalog
+            .search_object(oid)
+            .filter(|own| own.kind.class() == crate::text_search::class_named_by(ty))?;
+        self.search_object(catalog, own.oid)
+    }
+
+    /// pg_ts_config_is_visible and pg_ts_dict_is_visible.
+    pub fn finds_search_object(&self, catalog: &Catalog, oid: Oid) -> Option<bool> {
+        let own = catalog.search_object(oid)?;
+        let parts = std::slice::from_ref(&own.name);
+        let found =
+            catalog.resolve_search_object(own.kind.class(), self.database, self.search_path, parts);
+        Some(found.is_some_and(|found| found.oid == oid))
+    }
+
     /// pg_collation_is_visible.
     pub fn finds_collation(&self, catalog: &Catalog, oid: Oid) -> Option<bool> {
         let name = &catalog.collation(oid)?.name;

@@ -23,6 +23,7 @@ pub fn changed_objects<'a>(old: &'a Catalog, new: &'a Catalog) -> impl Iterator<
         .chain(changed_keys(&old.types, &new.types).map(ObjectKey::Type))
         .chain(changed_keys(&old.extensions, &new.extensions).map(ObjectKey::Extension))
         .chain(changed_keys(&old.collations, &new.collations).map(ObjectKey::Collation))
+        .chain(changed_keys(&old.search_objects, &new.search_objects).map(ObjectKey::TextSearch))
         .chain(changed_keys(&old.routines, &new.routines).map(ObjectKey::Routine))
         .chain(changed_keys(&old.comments, &new.comments).map(ObjectKey::Comment))
         .chain(changed_keys(&old.settings, &new.settings).map(ObjectKey::Setting))

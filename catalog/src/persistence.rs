@@ -12,6 +12,7 @@
 //! /system/catalog/type/<oid>              TypeDescriptor
 //! /system/catalog/extension/<oid>         ExtensionDescriptor
 //! /system/catalog/collation/<oid>         CollationDescriptor
+//! /system/catalog/text_search/<oid>       SearchDescriptor
 //! /system/catalog/routine/<oid>           RoutineDescriptor
 //! /system/catalog/comment/<class>/<oid>/<sub>    text
 //! /system/catalog/setting/<database>/<role>      list of (name, value)
@@ -135,6 +136,7 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
             let collation: CollationDescriptor = decode(key, value)?;
             catalog.collations.insert(collation.oid, Arc::new(collation));
         }
+        ("text_search", [_]) => catalog.put_search_object(decode(key, value)?),
         ("comment", &[class, object, sub]) => {
             let key_of = CommentKey { class: class as Oid, object: object as Oid, sub: sub as i32 };
             catalog.comments.insert(key_of, decode(key, value)?);
@@ -173,6 +175,7 @@ impl ObjectKey {
             ObjectKey::Type(oid) => format!("type/{oid:010}"),
             ObjectKey::Extension(oid) => format!("extension/{oid:010}"),
             ObjectKey::Collation(oid) => format!("collation/{oid:010}"),
+            ObjectKey::TextSearch(oid) => format!("text_search/{oid:010}"),
             ObjectKey::Routine(oid) => format!("routine/{oid:010}"),
             ObjectKey::Comment(CommentKey { class, object, sub }) => {
                 format!("comment/{class:010}/{object:010}/{sub:010}")
@@ -198,6 +201,7 @@ impl ObjectKey {
             ObjectKey::Type(oid) => catalog.types.get(&oid).map(|t| encode(&**t)),
             ObjectKey::Extension(oid) => catalog.extensions.get(&oid).map(|e| encode(&**e)),
             ObjectKey::Collation(oid) => catalog.collations.get(&oid).map(|c| encode(&**c)),
+            ObjectKey::TextSearch(oid) => catalog.search_objects.get(&oid).map(|o| encode(&**o)),
             ObjectKey::Routine(oid) => catalog.routines.get(&oid).map(|r| encode(&**r)),
             ObjectKey::Comment(key) => catalog.comments.get(&key).map(encode),
             ObjectKey::Setting(scope) => catalog.settings.get(&scope).map(encode),
@@ -231,6 +235,7 @@ pub fn objects(catalog: &Catalog) -> impl Iterator<Item = ObjectKey> {
         .chain(catalog.types.keys().map(|o| ObjectKey::Type(*o)))
         .chain(catalog.extensions.keys().map(|o| ObjectKey::Extension(*o)))
         .chain(catalog.collations.keys().map(|o| ObjectKey::Collation(*o)))
+        .chain(catalog.search_objects.keys().map(|o| ObjectKey::TextSearch(*o)))
         .chain(catalog.routines.keys().map(|o| ObjectKey::Routine(*o)))
         .chain(catalog.comments.keys().map(|k| ObjectKey::Comment(*k)))
         .chain(catalog.settings.keys().map(|s| ObjectKey::Setting(*s)))

@@ -24,6 +24,7 @@ pub mod role_graph;
 pub mod routines;
 pub mod search_guard;
 pub mod session_layer;
+mod text_search;
 pub mod types;
 
 use crate::builtin::{class, virtual_tables};
@@ -81,6 +82,7 @@ pub struct Catalog {
     /// Present if the maps above have a session's temporary objects.
     pub layer: Option<Layer>,
     pub collations: OrdMap<Oid, Arc<CollationDescriptor>>,
+    pub(crate) search_objects: OrdMap<Oid, Arc<crate::text_search::SearchDescriptor>>,
     pub(crate) routines: Arc<Routines>,
     // Everything below follows from the above.
     /// Over all schemas.

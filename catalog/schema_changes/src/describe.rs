@@ -26,6 +26,7 @@ pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
             None => format!("relation {oid}"),
         },
         Object::Collation(oid) => shown_collation(change, oid),
+        Object::TextSearch(oid) => shown_search_object(change, oid),
         Object::Routine(oid) => shown_routine(change, oid),
         Object::Trigger(relation, oid) => {
             let name = change.catalog.trigger(oid).map_or("", |(_, own)| &own.name);
@@ -110,6 +111,12 @@ pub(crate) fn shown(change: &CatalogChange, schema: Oid, name: &str) -> String {
 
 pub(crate) fn shown_type(change: &CatalogChange, oid: Oid) -> String {
     Names::new(change.database, &change.search_path).format_type(&change.catalog, oid, None)
+}
+
+pub(crate) fn shown_search_object(change: &CatalogChange, oid: Oid) -> String {
+    let word = change.catalog.search_object(oid).map_or("", |own| own.kind.class().word());
+    let name = Names::new(change.database, &change.search_path).search_object(&change.catalog, oid);
+    format!("{word} {}", name.unwrap_or_default())
 }
 
 pub(crate) fn shown_collation(change: &CatalogChange, oid: Oid) -> String {

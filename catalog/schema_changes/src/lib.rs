@@ -14,6 +14,7 @@
 //! temporary    ON COMMIT, and what keeps shared objects from depending on temporary ones
 //! respell      keeps the meaning of stored SQL text through renames
 //! collation    CREATE, ALTER and DROP COLLATION
+//! text_search  configurations and dictionaries, and the indexes that use them
 //! table        columns, constraints, indexes, triggers, partitions, inheritance
 //! removal      DROP, with RESTRICT or CASCADE
 //! view, extension, types, routine
@@ -55,6 +56,7 @@ pub mod statistics;
 pub mod table;
 pub mod template;
 pub mod temporary;
+pub mod text_search;
 pub mod types;
 pub mod view;
 

@@ -101,7 +101,10 @@ fn exposed_holders(
     let mut oids = Vec::from_iter(reached.oids.iter().copied());
     for key in keys {
         match key {
-            ObjectKey::Schema(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => {
+            ObjectKey::Schema(_)
+            | ObjectKey::Collation(_)
+            | ObjectKey::TextSearch(_)
+            | ObjectKey::Extension(_) => {
                 return references::all_holders(before, change.database).oids;
             }
             ObjectKey::Sequence(oid) => oids.push(*oid),

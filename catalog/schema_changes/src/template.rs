@@ -29,6 +29,7 @@ pub fn has_contents(catalog: &Catalog, database: Oid) -> bool {
         || catalog.relations_in(public.oid).next().is_some()
         || catalog.types_of(database).next().is_some()
         || catalog.routines_of(database).next().is_some()
+        || catalog.search_objects_of(database).next().is_some()
         || catalog.collations_of(database).next().is_some()
         || catalog.extensions_of(database).next().is_some()
         || !catalog.publications_of(database).is_empty()

@@ -33,6 +33,8 @@ pub mod class {
     pub const STATISTICS: Oid = 3381;
     pub const COLLATION: Oid = 3456;
     pub const EVENT_TRIGGER: Oid = 3466;
+    pub const TS_DICT: Oid = 3600;
+    pub const TS_CONFIG: Oid = 3602;
     pub const PUBLICATION: Oid = 6104;
 }
 

@@ -23,5 +23,6 @@ pub mod routine;
 pub mod statistics_object;
 pub mod table;
 pub(crate) mod table_options;
+pub mod text_search;
 pub mod trigger;
 pub mod types;

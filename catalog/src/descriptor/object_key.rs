@@ -16,6 +16,8 @@ pub enum ObjectKey {
     Type(Oid),
     Extension(Oid),
     Collation(Oid),
+    /// A text search configuration or dictionary.
+    TextSearch(Oid),
     Routine(Oid),
     Comment(CommentKey),
     Setting(SettingScope),

@@ -57,6 +57,7 @@ impl ObjectKey {
             ("type", &[oid]) => Self::Type(oid),
             ("extension", &[oid]) => Self::Extension(oid),
             ("collation", &[oid]) => Self::Collation(oid),
+            ("text_search", &[oid]) => Self::TextSearch(oid),
             ("routine", &[oid]) => Self::Routine(oid),
             ("comment", &[class, object, sub]) => {
                 Self::Comment(CommentKey { class, object, sub: sub.try_into().ok()? })
@@ -81,6 +82,7 @@ impl ObjectKey {
             Self::Type(oid) => _ = catalog.remove_type(oid),
             Self::Extension(oid) => _ = catalog.extensions.remove(&oid),
             Self::Collation(oid) => _ = catalog.collations.remove(&oid),
+            Self::TextSearch(oid) => catalog.remove_search_object(oid),
             Self::Routine(oid) => catalog.remove_routine(oid),
             Self::Comment(key) => _ = catalog.comments.remove(&key),
             Self::Setting(scope) => _ = catalog.settings.remove(&scope),

@@ -249,6 +249,14 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
             edges.extend([(this, (class::TRIGGER, parent, 0), b'P'), (this, relation, b'S')]);
         }
     }
+    for own in catalog.search_objects_of(context.database) {
+        let this = (own.catalog_oid(), own.oid, 0);
+        let created = std::collections::BTreeSet::from_iter(
+            own.dictionaries().filter(|oid| *oid >= FIRST_NORMAL_OID),
+        );
+        edges.push((this, (class::NAMESPACE, own.schema, 0), b'n'));
+        edges.extend(created.into_iter().map(|oid| (this, (class::TS_DICT, oid, 0), b'n')));
+    }
     for own in catalog.event_triggers_of(context.database) {
         edges.push(((class::EVENT_TRIGGER, own.oid, 0), (class::PROC, own.function, 0), b'n'));
     }

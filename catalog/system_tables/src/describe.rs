@@ -52,6 +52,9 @@ pub fn describe_object(
             .find(|(_, own)| own.oid == oid)
             .and_then(|(on, own)| within(format!("policy {} on", own.name), on.oid)),
         class::OPFAMILY => families::describe_family(catalog, names.database, oid),
+        class::TS_CONFIG | class::TS_DICT => catalog.search_object(oid).and_then(|own| {
+            Some(format!("{} {}", own.kind.class().word(), names.search_object(catalog, oid)?))
+        }),
         class::COLLATION => catalog.collation(oid).map(|own| format!("collation {}", own.name)),
         class::STATISTICS => statistics::statistics_object(catalog, oid)
             .map(|(_, own)| format!("statistics object {}", own.name)),
@@ -200,6 +203,9 @@ pub fn identify_object(
             ("default value", found)
         }
         class::REWRITE => ("rule", part("_RETURN", view_of_rule(oid))),
+        class::TS_CONFIG | class::TS_DICT if let Some(own) = catalog.search_object(oid) => {
+            (own.kind.class().word(), Some(placed((own.schema, &own.name))))
+        }
         class::COLLATION => {
             ("collation", catalog.collation(oid).map(|own| placed((own.schema, &own.name))))
         }

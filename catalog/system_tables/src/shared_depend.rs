@@ -75,6 +75,9 @@ fn owners(catalog: &Catalog, database: Oid, version: PgVersion) -> Vec<(Oid, Oid
     all.extend(catalog.views_of(database).map(|own| (class::RELATION, own.oid, own.owner)));
     all.extend(catalog.sequences_of(database).map(|own| (class::RELATION, own.oid, own.owner)));
     all.extend(catalog.routines_of(database).map(|own| (own.class(), own.oid, own.owner)));
+    all.extend(
+        catalog.search_objects_of(database).map(|own| (own.catalog_oid(), own.oid, own.owner)),
+    );
     all.extend(catalog.collations_of(database).map(|own| (class::COLLATION, own.oid, own.owner)));
     all.extend(
         catalog

@@ -1,11 +1,11 @@
-//! pg_ts_config, pg_ts_config_map, pg_ts_dict and pg_ts_parser. All of them are built in.
+//! pg_ts_config, pg_ts_config_map, pg_ts_dict, pg_ts_parser and pg_ts_template.
 
 use crate::VirtualContext;
 use crate::row::{Row, Rows};
-use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::text_search::{SearchClass, SearchKind};
 use catalog::{Catalog, Oid, SystemSchema, VirtualTable};
 use datum::Datum;
-use datum::search::{Config, Dictionary};
+use datum::search::Template;
 
 const DEFAULT_PARSER: Oid = 3722;
 
@@ -15,17 +15,25 @@ pub(crate) fn rows_of(name: &str) -> Option<Rows> {
         "pg_ts_config_map" => pg_ts_config_map,
         "pg_ts_dict" => pg_ts_dict,
         "pg_ts_parser" => pg_ts_parser,
+        "pg_ts_template" => pg_ts_template,
         _ => return None,
     })
 }
 
-fn pg_ts_config(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
-    let rows = Config::all().map(|config| {
+fn pg_ts_config(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let all = catalog
+        .all_search_objects(context.database)
+        .filter(|own| own.kind.class() == SearchClass::Configuration);
+    let rows = all.map(|own| {
         Row::new(table)
-            .put("oid", config.oid)
-            .put("cfgname", config.name)
-            .put("cfgnamespace", SystemSchema::PgCatalog.oid())
-            .put("cfgowner", BOOTSTRAP_ROLE)
+            .put("oid", own.oid)
+            .put("cfgname", &own.name)
+            .put("cfgnamespace", own.schema)
+            .put("cfgowner", own.owner)
             .put("cfgparser", DEFAULT_PARSER)
             .done()
     });
@@ -34,34 +42,57 @@ fn pg_ts_config(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Ve
 
 fn pg_ts_config_map(
     table: &VirtualTable,
-    _: &Catalog,
+    catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let Some(dictionaries) = context.token_mapper else { return Vec::new() };
-    let rows = Config::all().flat_map(|config| {
-        dictionaries(config).into_iter().map(move |(token_type, dictionary)| {
-            Row::new(table)
-                .put("mapcfg", config.oid)
-                .put("maptokentype", token_type)
-                .put("mapseqno", 1i32)
-                .put("mapdict", dictionary)
-                .done()
-        })
+    let mut rows = Vec::new();
+    for own in catalog.all_search_objects(context.database) {
+        for of_token in own.kind.mappings().chunk_by(|a, b| a.0 == b.0) {
+            rows.extend((1i32..).zip(of_token).map(|(position, &(token, dictionary))| {
+                Row::new(table)
+                    .put("mapcfg", own.oid)
+                    .put("maptokentype", token)
+                    .put("mapseqno", position)
+                    .put("mapdict", dictionary)
+                    .done()
+            }));
+        }
+    }
+    rows
+}
+
+fn pg_ts_dict(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = catalog.all_search_objects(context.database).filter_map(|own| {
+        let SearchKind::Dictionary { template, options } = &own.kind else { return None };
+        // Each value was checked against a list, and none has a quote.
+        let options =
+            Vec::from_iter(options.iter().map(|(name, value)| format!("{name} = '{value}'")));
+        let row = Row::new(table)
+            .put("oid", own.oid)
+            .put("dictname", &own.name)
+            .put("dictnamespace", own.schema)
+            .put("dictowner", own.owner)
+            .put("dicttemplate", template.oid())
+            .put("dictinitoption", (!options.is_empty()).then(|| options.join(", ")));
+        Some(row.done())
     });
     rows.collect()
 }
 
-fn pg_ts_dict(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
-    let rows = Dictionary::all().map(|dictionary| {
+fn pg_ts_template(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = Template::ALL.map(|own| {
         Row::new(table)
-            .put("oid", dictionary.oid())
-            .put("dictname", dictionary.name())
-            .put("dictnamespace", SystemSchema::PgCatalog.oid())
-            .put("dictowner", BOOTSTRAP_ROLE)
-            .put("dicttemplate", 0u32)
+            .put("oid", own.oid())
+            .put("tmplname", own.name())
+            .put("tmplnamespace", SystemSchema::PgCatalog.oid())
+            .all(&["tmplinit", "tmpllexize"], 0u32)
             .done()
     });
-    rows.collect()
+    rows.into()
 }
 
 fn pg_ts_parser(table: &VirtualTable, _: &Catalog, _: &VirtualContext) -> Vec<Vec<Datum>> {

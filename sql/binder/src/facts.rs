@@ -116,6 +116,22 @@ impl ObjectNames for BindFacts<'_> {
         names.regoper(catalog, ty, oid, ::expr::regoper::is_built_in)
     }
 
+    fn search_object_oid(&self, ty: &datum::SqlType, name: &str) -> Option<u32> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        let search_path = if self.binds_stored_text() { &[][..] } else { search_path };
+        let (class, parts) = (catalog::text_search::class_named_by(ty), syntax::identifiers(name)?);
+        Some(catalog.resolve_search_object(class, *database, search_path, &parts)?.oid)
+    }
+
+    fn search_object_name(&self, ty: &datum::SqlType, oid: u32) -> Option<String> {
+        let BindContext { catalog, database, search_path, .. } = self.context;
+        catalog::deparse::Names::new(*database, search_path).regsearch(catalog, ty, oid)
+    }
+
+    fn search_definitions(&self, only: Option<u32>) -> Vec<(u32, datum::search::Definition)> {
+        self.context.catalog.search_definitions(self.context.database, only)
+    }
+
     fn namespace_oid(&self, name: &str) -> Option<u32> {
         find_written(name, self.binds_stored_text(), |name| {
             self.context.catalog.schema_oid(self.context.database, name)

@@ -13,7 +13,10 @@ impl Serialize for SqlType {
         codec::write_type(self, &mut bytes);
         // Some array types have no OID.
         let is_known = codec::read_type(&mut bytes.as_slice()).as_ref() == Some(self);
-        if element.is_reg() || element.composite().is_some() || !is_known {
+        if element.is_reg() && !element.names_search_object()
+            || element.composite().is_some()
+            || !is_known
+        {
             return Err(ser::Error::custom(format_args!("type {self} is not portable")));
         }
         bytes.serialize(to)

@@ -214,7 +214,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
             (SqlType::Regdictionary, _) if let Ok(own) = Dictionary::from_oid(*v) => {
                 out.push_str(&own.name())
             }
-            _ if *v == 0 && ty.is_oid_alias() && !ty.names_operator() => {
+            _ if *v == 0 && ty.is_reg() && !ty.names_operator() => {
                 out.push('-');
             }
             _ => push_int(i64::from(*v), out),

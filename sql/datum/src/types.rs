@@ -272,12 +272,12 @@ impl SqlType {
 
     /// Carried by `Datum::Oid`.
     pub fn is_oid_like(&self) -> bool {
-        matches!(self, SqlType::Oid | SqlType::Xid) || self.is_oid_alias()
+        matches!(self, SqlType::Oid | SqlType::Xid) || self.is_reg()
     }
 
-    /// An oid that is read and printed as the name of an object.
-    pub fn is_oid_alias(&self) -> bool {
-        self.is_reg() || matches!(self, SqlType::Regconfig | SqlType::Regdictionary)
+    /// `regconfig` or `regdictionary`. Most of their values are built in, and mean the same in every catalog.
+    pub fn names_search_object(&self) -> bool {
+        matches!(self, SqlType::Regconfig | SqlType::Regdictionary)
     }
 
     /// An alias of oid whose names come from the session's catalog.
@@ -292,6 +292,8 @@ impl SqlType {
                 | SqlType::Regoperator
                 | SqlType::Regnamespace
                 | SqlType::Regrole
+                | SqlType::Regconfig
+                | SqlType::Regdictionary
         )
     }
 

@@ -51,15 +51,15 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Int2, Int4 | Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int4, Int8 | Numeric | Float4 | Float8) => Some(Implicit),
         (Int8, Numeric | Float4 | Float8) => Some(Implicit),
-        (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_oid_alias() => Some(Implicit),
+        (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_reg() => Some(Implicit),
         (Int4, Int2) | (Int8, Int2 | Int4) => Some(Assignment),
         (Int4, Bool | Char) | (Bool, Int4) | (Char, Int4) => Some(Explicit),
         (Numeric, Float4 | Float8) | (Float4, Float8) => Some(Implicit),
         (Numeric, Int2 | Int4 | Int8) => Some(Assignment),
         (Float4, Int2 | Int4 | Int8 | Numeric) => Some(Assignment),
         (Float8, Int2 | Int4 | Int8 | Numeric | Float4) => Some(Assignment),
-        (from, Oid) if from.is_oid_alias() => Some(Implicit),
-        (from, Int4 | Int8) if *from == Oid || from.is_oid_alias() => Some(Assignment),
+        (from, Oid) if from.is_reg() => Some(Implicit),
+        (from, Int4 | Int8) if *from == Oid || from.is_reg() => Some(Assignment),
         (Regproc, Regprocedure) | (Regprocedure, Regproc) => Some(Implicit),
         (Regoper, Regoperator) | (Regoperator, Regoper) => Some(Implicit),
         (Cidr, Inet) | (Bit, Varbit) | (Varbit, Bit) | (Citext, Text | Varchar) => Some(Implicit),
@@ -302,7 +302,7 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
         return Ok(Datum::Oid(oid));
     }
     let unquoted = || name.trim_matches('"').to_owned();
-    if *ty == SqlType::Regclass {
+    if *ty == SqlType::Regclass || ty.names_search_object() {
         ctx.facts.object_names().authorize_lookup(name)?;
     }
     let found = match ty {
@@ -313,6 +313,12 @@ fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
             .ok_or_else(|| SqlError::new("42704", format!("type \"{name}\" does not exist"))),
         SqlType::Regproc | SqlType::Regprocedure => routines::parse(ty, name, ctx),
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::parse(ty, name, ctx),
+        SqlType::Regconfig | SqlType::Regdictionary => {
+            match ctx.facts.object_names().search_object_oid(ty, name) {
+                Some(oid) => Ok(oid),
+                None => return datum::text::parse(&ty.clone().into(), name, ctx.types),
+            }
+        }
         SqlType::Regnamespace => ctx.facts.object_names().namespace_oid(name).ok_or_else(|| {
             SqlError::new("3F000", format!("schema \"{}\" does not exist", unquoted()))
         }),
@@ -336,6 +342,9 @@ pub fn reg_name(ty: &SqlType, oid: u32, ctx: &EvalContext<'_>) -> Option<String>
         SqlType::Regoper | SqlType::Regoperator => crate::regoper::name(ty, oid)
             .or_else(|| ctx.facts.object_names().operator_name(ty, oid)),
         SqlType::Regnamespace => ctx.facts.object_names().namespace_name(oid).map(quoted),
+        SqlType::Regconfig | SqlType::Regdictionary => {
+            ctx.facts.object_names().search_object_name(ty, oid)
+        }
         SqlType::Regrole => ctx.facts.object_names().role_name(oid).map(quoted),
         _ => None,
     }

@@ -1,11 +1,14 @@
 //! Expressions in the plans that nodes send each other.
 //!
 //! An expression is *portable* if it can be serialized: another node then computes the same values without the session. That leaves
-//! out volatile functions, those that read the session, routines of the catalog, and the checks of domains.
+//! out volatile functions, those that read the session, routines and text search objects of the catalog, and the checks of
+//! domains.
 
 use crate::sort_key::SORT_KEY;
 use crate::tree::{FuncRef, Volatility};
 use crate::{EvalContext, Expr, registry};
+use datum::Datum;
+use datum::search::{Config, Dictionary};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 /// Serializing and deserializing recurse without a check of the stack.
@@ -34,7 +37,14 @@ impl Expr {
             let Ok(value) = self.eval(&[], ctx) else { return false };
             *self = Self::Const(value, self.ty().clone());
         }
-        true
+        !self.may_name_created_search_object()
+    }
+
+    fn may_name_created_search_object(&self) -> bool {
+        let ty = self.sql_type();
+        let is_built_in = |oid| Config::from_oid(oid).is_ok() || Dictionary::from_oid(oid).is_ok();
+        ty.element_type().as_ref().unwrap_or(ty).names_search_object()
+            && !matches!(self, Self::Const(Datum::Oid(oid), _) if is_built_in(*oid))
     }
 }
 

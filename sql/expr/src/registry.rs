@@ -21,7 +21,7 @@ use crate::tree::{
     Volatility,
 };
 use crate::window::WindowFunction;
-use datum::search::Config;
+
 use datum::{JsonPath, Since, SqlType};
 use std::collections::HashMap;
 use std::sync::{LazyLock, OnceLock};
@@ -34,10 +34,8 @@ pub struct Library {
     pub sql_json: fn() -> Vec<FunctionDef>,
     /// Fails with 2201B if a regular expression in the path is invalid.
     pub check_jsonpath: fn(&JsonPath, &EvalContext<'_>) -> Result<()>,
-    /// The `tsvector` of several texts, for `tsvector_update_trigger`.
-    pub to_tsvector: fn(Config, &[&str], &EvalContext<'_>) -> EvalResult,
-    /// The token types that a configuration indexes, each with the OID of its dictionary.
-    pub token_dictionaries: fn(Config) -> Vec<(i32, u32)>,
+    /// The `tsvector` of several texts under the configuration with this OID, for `tsvector_update_trigger`.
+    pub to_tsvector: fn(u32, &[&str], &EvalContext<'_>) -> EvalResult,
 }
 
 static LIBRARY: OnceLock<&Library> = OnceLock::new();

@@ -68,6 +68,7 @@ impl BoundRoutine {
             },
             routine: Some(Arc::new(self)),
             steps,
+            search_definitions: Vec::new(),
         }
     }
 }

@@ -34,6 +34,7 @@ impl Expr {
             result_shape: None,
             routine: None,
             steps: None,
+            search_definitions: Vec::new(),
             variadic_array: false,
             gives_released_result: false,
             columns: Vec::new(),

@@ -78,8 +78,9 @@ pub fn install() {
         registry: registration::registry,
         sql_json: sql_json::definitions,
         check_jsonpath: jsonpath::check_patterns,
-        to_tsvector: search::to_tsvector,
-        token_dictionaries: search::token_dictionaries,
+        to_tsvector: |oid, texts, ctx| {
+            search::to_tsvector(&search::Config::with_oid(oid, &[], ctx)?, texts, ctx)
+        },
     };
     registry::install(&LIBRARY);
 }

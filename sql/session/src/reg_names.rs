@@ -19,6 +19,7 @@ pub fn reg_name_in(
     match ty {
         SqlType::Regclass => names.relation(catalog, oid),
         SqlType::Regnamespace => catalog.schema_name(oid).map(|n| quote_identifier(n).to_string()),
+        SqlType::Regconfig | SqlType::Regdictionary => names.regsearch(catalog, ty, oid),
         SqlType::Regrole => catalog.role(oid).map(|r| quote_identifier(&r.name).to_string()),
         SqlType::Regtype => {
             names.placed_type(catalog, oid).or_else(|| expr::routines::type_name(oid))

@@ -67,9 +67,14 @@ fn in_domain(spec: &Spec, value: &str, style: DateStyle) -> SqlResult<String> {
             catalog::placement::check(spec.name, value)?;
             Ok(value.to_owned())
         }
-        Domain::TextSearchConfig => datum::search::Config::parse(value)
-            .map(|config| format!("pg_catalog.{}", config.name))
-            .map_err(|_| invalid(spec, value)),
+        // A session looks for any other in its catalog.
+        Domain::TextSearchConfig => {
+            match (datum::search::Config::parse(value), syntax::identifiers(value).as_deref()) {
+                (Ok(built_in), _) => Ok(format!("pg_catalog.{}", built_in.name)),
+                (_, Some([_] | [_, _])) => Ok(value.to_owned()),
+                _ => Err(invalid(spec, value)),
+            }
+        }
         Domain::LogFilter => log_filter(value).ok_or_else(|| {
             invalid(spec, value)
                 .with_hint("Give a level and levels for modules, such as info,replication=debug.")

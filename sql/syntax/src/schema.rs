@@ -385,3 +385,19 @@ impl std::fmt::Debug for Secret {
         f.write_str("<secret>")
     }
 }
+
+/// The kinds of text search objects that statements can create.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SearchClass {
+    Configuration,
+    Dictionary,
+}
+
+impl SearchClass {
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Configuration => "text search configuration",
+            Self::Dictionary => "text search dictionary",
+        }
+    }
+}

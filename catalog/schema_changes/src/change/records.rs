@@ -110,6 +110,20 @@ impl CatalogChange {
         self.catalog.collations.insert(collation.oid, Arc::new(collation));
     }
 
+    pub(crate) fn put_search_object(&mut self, object: catalog::text_search::SearchDescriptor) {
+        self.touched.insert(ObjectKey::TextSearch(object.oid));
+        self.catalog.put_search_object(object);
+    }
+
+    pub(crate) fn remove_search_object(&mut self, oid: Oid) {
+        let Some(class) = self.catalog.search_object(oid).map(|own| own.catalog_oid()) else {
+            return;
+        };
+        self.touched.insert(ObjectKey::TextSearch(oid));
+        self.catalog.remove_search_object(oid);
+        self.drop_comments(class, oid, None);
+    }
+
     /// Sets or removes (`None`) a comment.
     pub fn set_comment(&mut self, key: CommentKey, text: Option<String>) {
         let comments = &mut self.catalog.comments;

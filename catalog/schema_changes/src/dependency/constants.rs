@@ -40,6 +40,9 @@ impl Constants<'_> {
             Object::Constraint(table, oid) => catalog
                 .table(table)
                 .and_then(|table| self.naming_relation(table.constraint(oid)?.index()?)),
+            Object::TextSearch(oid) => {
+                catalog.search_object(oid).map(|own| self.naming(oid, Some(own.schema), &own.name))
+            }
             Object::Extension(oid) => self.naming_type_of_extension(oid),
             Object::Column(..)
             | Object::Default(..)

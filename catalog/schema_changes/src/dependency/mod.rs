@@ -44,6 +44,7 @@ pub(crate) enum Object {
     /// The expiry expression of this table.
     Expiration(Oid),
     EventTrigger(Oid),
+    TextSearch(Oid),
 }
 
 impl Object {
@@ -58,6 +59,7 @@ impl Object {
             Self::Type(oid) => (class::TYPE, oid),
             Self::Extension(oid) => (class::EXTENSION, oid),
             Self::Collation(oid) => (class::COLLATION, oid),
+            Self::TextSearch(oid) => (catalog.search_object(oid)?.catalog_oid(), oid),
             Self::Routine(oid) => (catalog.routine(oid)?.class(), oid),
             Self::Trigger(_, oid) => (class::TRIGGER, oid),
             Self::Policy(_, oid) => (class::POLICY, oid),
@@ -93,7 +95,18 @@ pub(crate) fn dependents(
         Object::Collation(oid) => collation_users(catalog, oid, &mut add),
         Object::Routine(oid) => routine_users(catalog, oid, finder, &mut add),
         Object::Trigger(relation, oid) => clones(catalog, relation, oid, &mut add),
+        Object::TextSearch(oid) => {
+            for user in catalog
+                .search_objects_of(database)
+                .filter(|own| own.dictionaries().any(|used| used == oid))
+            {
+                add(Object::TextSearch(user.oid), Edge::Normal);
+            }
+        }
         Object::Schema(schema) => {
+            for own in catalog.search_objects_of(database).filter(|own| own.schema == schema) {
+                add(Object::TextSearch(own.oid), Edge::Normal);
+            }
             for collation in catalog.collations.values().filter(|own| own.schema == schema) {
                 add(Object::Collation(collation.oid), Edge::Normal);
             }

@@ -192,6 +192,7 @@ impl Derivation<'_> {
             | ObjectKey::Type(oid)
             | ObjectKey::Extension(oid)
             | ObjectKey::Collation(oid)
+            | ObjectKey::TextSearch(oid)
             | ObjectKey::Routine(oid) => oid,
         };
         let (existed, exists) = (has(before, object), has(after, object));
@@ -291,6 +292,7 @@ fn has(catalog: &Catalog, object: ObjectKey) -> bool {
         ObjectKey::Type(oid) => catalog.defined_type(oid).is_some(),
         ObjectKey::Extension(oid) => catalog.extension(oid).is_some(),
         ObjectKey::Collation(oid) => catalog.collations.contains_key(&oid),
+        ObjectKey::TextSearch(oid) => catalog.search_object(oid).is_some(),
         ObjectKey::Routine(oid) => catalog.routine(oid).is_some(),
         ObjectKey::Comment(_)
         | ObjectKey::Setting(_)
@@ -331,6 +333,10 @@ fn names(object: ObjectKey, catalog: &Catalog) -> BTreeSet<Resource> {
             ObjectKey::Collation(oid) => {
                 let own = catalog.collations.get(&oid)?;
                 vec![name_in("collation", own.schema, &own.name)]
+            }
+            ObjectKey::TextSearch(oid) => {
+                let own = catalog.search_object(oid)?;
+                vec![name_in(own.kind.class().word(), own.schema, &own.name)]
             }
             ObjectKey::Routine(oid) => {
                 let own = catalog.routine(oid)?;
@@ -392,7 +398,10 @@ fn is_noticeable(object: ObjectKey, before: &Catalog, after: &Catalog) -> bool {
                     != (new.schema, &new.name, &new.parameters, &new.kind)
                     || (old.volatility, old.strict) != (new.volatility, new.strict)
             }
-            ObjectKey::Type(_) | ObjectKey::Collation(_) | ObjectKey::Extension(_) => true,
+            ObjectKey::Type(_)
+            | ObjectKey::Collation(_)
+            | ObjectKey::TextSearch(_)
+            | ObjectKey::Extension(_) => true,
             ObjectKey::Database(_)
             | ObjectKey::Role(_)
             | ObjectKey::Comment(_)

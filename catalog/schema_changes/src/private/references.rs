@@ -64,6 +64,10 @@ pub(super) fn new_references(
             }
             open.extend(after.type_in(schema.oid, &name));
             open.extend(after.collation_in(schema.oid, &name).map(|own| own.oid));
+            let searching = after
+                .search_objects_of(new.database)
+                .filter(|own| own.schema == schema.oid && own.name == name);
+            open.extend(searching.map(|own| own.oid));
             let extension = Extension::with_type(&name).or(Extension::with_function(&name));
             let extension = extension.and_then(|own| after.extension_named(new.database, own.name));
             let callable = after.routines_named(schema.oid, &name).map(|own| own.oid);
@@ -160,6 +164,11 @@ impl<'a> Record<'a> {
             }
             ObjectKey::Extension(oid) => {
                 let own = catalog.extension(oid)?;
+                self.place(own.database, own.schema, own.owner);
+            }
+            ObjectKey::TextSearch(oid) => {
+                let own = catalog.search_object(oid)?;
+                self.oids.extend(own.dictionaries());
                 self.place(own.database, own.schema, own.owner);
             }
             ObjectKey::Collation(oid) => {

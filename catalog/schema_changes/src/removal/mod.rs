@@ -201,6 +201,9 @@ pub fn drop_database(change: &mut CatalogChange, oid: Oid) -> Result<()> {
     for ty in change.catalog.types_of(oid).map(|t| t.oid).collect::<Vec<Oid>>() {
         types::remove_type(change, ty);
     }
+    for own in Vec::from_iter(change.catalog.search_objects_of(oid).map(|own| own.oid)) {
+        change.remove_search_object(own);
+    }
     for collation in change.catalog.collations_of(oid).map(|c| c.oid).collect::<Vec<Oid>>() {
         objects::remove_collation(change, collation);
     }
@@ -292,6 +295,9 @@ pub(crate) fn drop_securables(
     let extensions =
         change.catalog.extensions_of(change.database).filter(|own| owners.contains(&own.owner));
     let targets = targets.chain(types.map(|ty| Object::Type(ty.oid)));
+    let searching =
+        change.catalog.search_objects_of(change.database).filter(|own| owners.contains(&own.owner));
+    let targets = targets.chain(searching.map(|own| Object::TextSearch(own.oid)));
     let collations =
         change.catalog.collations_of(change.database).filter(|own| owners.contains(&own.owner));
     let targets = targets.chain(collations.map(|own| Object::Collation(own.oid)));
@@ -413,6 +419,7 @@ fn plan_drop(change: &CatalogChange, targets: &[Object]) -> DropPlan {
         | Object::Relation(_)
         | Object::Type(_)
         | Object::Collation(_)
+        | Object::TextSearch(_)
         | Object::Routine(_)
         | Object::EventTrigger(_)
         | Object::Extension(_) => true,

@@ -42,6 +42,7 @@ pub(super) fn remove(change: &mut CatalogChange, object: Object) -> Result<()> {
         Object::Type(oid) => types::remove_type(change, oid),
         Object::Extension(oid) => extension::remove_extension(change, oid),
         Object::Collation(oid) => remove_collation(change, oid),
+        Object::TextSearch(oid) => change.remove_search_object(oid),
         Object::Attribute(oid, _) | Object::DomainCheck(oid, _)
             if change.catalog.defined_type(oid).is_none() => {}
         Object::Attribute(oid, at) => {

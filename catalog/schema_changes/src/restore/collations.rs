@@ -34,7 +34,7 @@ impl Copier<'_> {
         self.provide_collations(table.database, &used, &texts)
     }
 
-    /// Existing collations of the same name are used, missing ones are copied.
+    /// Existing collations of the same name are used, missing ones are copied. So are the text search objects in `texts`.
     ///
     /// # Errors
     /// 42710 if an existing one has another locale.
@@ -44,6 +44,7 @@ impl Copier<'_> {
         used: &[Option<Oid>],
         texts: &[&str],
     ) -> Result<()> {
+        self.search_objects_for(database, texts)?;
         let source = self.source;
         for old in source.collations_of(database) {
             let schema = source.schema_name(old.schema).unwrap_or_default();

@@ -106,6 +106,7 @@ impl<'a> Copier<'a> {
             self.allocate(view.oid);
         }
         self.all_collations(old);
+        self.all_search_objects(old);
         self.all_types(old);
         for sequence in source.sequences_of(old) {
             self.sequence(sequence, self.copies[&sequence.schema], sequence.name.clone());

@@ -15,6 +15,7 @@ pub(super) enum Kind {
     Routine,
     Schema,
     Role,
+    TextSearch,
 }
 
 pub(super) struct Counterparts<'a> {
@@ -78,6 +79,15 @@ impl Counterparts<'_> {
             Kind::Relation => Some(target.relation(schema()?, name)?.oid()),
             Kind::Type => target.type_in(schema()?, name),
             Kind::Schema => target.schema_oid(self.database, name),
+            Kind::TextSearch => Some(
+                target
+                    .search_object_in(
+                        self.source.search_object(old)?.kind.class(),
+                        schema()?,
+                        name,
+                    )?
+                    .oid,
+            ),
             Kind::Role => Some(target.role_named(name)?.oid),
             Kind::Routine => {
                 let inputs = self.source.routine(old)?.input_oids().into_iter();
@@ -110,6 +120,9 @@ impl<'a> Place<'a> {
             Kind::Type => {
                 let place = catalog.type_place(0, oid % ARRAY_OID_OFFSET)?;
                 within(place.schema, place.name)
+            }
+            Kind::TextSearch => {
+                catalog.search_object(oid).and_then(|own| within(own.schema, &own.name))
             }
             Kind::Routine => catalog.routine(oid).and_then(|own| within(own.schema, &own.name)),
             Kind::Schema => {

@@ -157,6 +157,7 @@ impl Copier<'_> {
                 .collations
                 .get(&oid)
                 .map_or(Ok(()), |old| self.provide_collations(old.database, &[Some(oid)], &[])),
+            Object::TextSearch(oid) => self.provide_search_object(oid),
             Object::Relation(oid) => self.dependent_relation(oid, materialized),
             Object::Constraint(holder, oid) => self.dependent_constraint(table(holder)?, oid),
             Object::Policy(holder, oid) => self.dependent_policy(table(holder)?, oid),

@@ -17,7 +17,7 @@ use syntax::schema::{PartitionBound, PartitionStrategy};
 const NAMES_NOTHING: Oid = 1 << 31;
 /// A warning names so many objects.
 const NAMED_MAX: usize = 20;
-/// The types that [`kind_of`] knows.
+/// The types whose constants may have put an OID into an index entry.
 const OID_TYPES: [&str; 8] = [
     "regclass",
     "regtype",
@@ -116,6 +116,7 @@ impl Identifiers {
                 Kind::Routine => "regproc",
                 Kind::Schema => "regnamespace",
                 Kind::Role => "regrole",
+                Kind::TextSearch => "text search object",
             };
             let schema = schema.map(|schema| format!("{schema}.")).unwrap_or_default();
             self.missing.insert(format!("{word} {schema}{name} ({new})"));
@@ -237,6 +238,7 @@ fn kind_of(ty: &SqlType) -> Option<Kind> {
         SqlType::Regoper | SqlType::Regoperator => Some(Kind::Routine),
         SqlType::Regnamespace => Some(Kind::Schema),
         SqlType::Regrole => Some(Kind::Role),
+        SqlType::Regconfig | SqlType::Regdictionary => Some(Kind::TextSearch),
         _ => None,
     }
 }

@@ -21,6 +21,7 @@ mod dependents;
 mod identifiers;
 mod routines;
 mod sequences;
+mod text_search;
 mod types;
 
 pub use identifiers::{Conversion, Identifiers};
@@ -394,6 +395,8 @@ fn first_user_object(catalog: &Catalog) -> Option<String> {
     let extensions = catalog.extensions.values().map(|own| ("extension", own.oid, &own.name));
     let all = databases.chain(roles).chain(schemas).chain(tables).chain(views).chain(sequences);
     let collations = catalog.collations.values().map(|own| ("collation", own.oid, &own.name));
+    let searching = catalog.databases().flat_map(|own| catalog.search_objects_of(own.oid));
+    let all = all.chain(searching.map(|own| (own.kind.class().word(), own.oid, &own.name)));
     let routines = catalog.all_routines().values().map(|own| (own.kind.word(), own.oid, &own.name));
     let mut all = all.chain(types).chain(routines).chain(extensions).chain(collations);
     all.find(|(_, oid, _)| *oid >= FIRST_NORMAL_OID)

@@ -6,6 +6,7 @@ use super::membership;
 use crate::dependency::Object;
 use crate::dependency::constants::Constants;
 use crate::table::{self, trigger};
+use crate::text_search::{self, AlterSearch};
 use crate::{
     CatalogChange, CollationChange, DropBehavior, MembershipRules, PublicationChange, TypeChange,
     collation, describe, event_trigger, grant, namespace, policy, publication, removal, routine,
@@ -37,6 +38,9 @@ pub fn reassign_owned(change: &mut CatalogChange, role: Oid, to: Oid) -> Result<
     let before = change.catalog.clone();
     for ty in before.types_of(change.database).filter(|ty| ty.owner == role) {
         types::alter_type(change, ty.oid, &TypeChange::Owner(to))?;
+    }
+    for own in before.search_objects_of(change.database).filter(|own| own.owner == role) {
+        text_search::alter(change, own.oid, &AlterSearch::Owner(to))?;
     }
     for collation in before.collations_of(change.database).filter(|own| own.owner == role) {
         collation::change_collation(change, &CollationChange::Owner(collation.oid, to))?;
@@ -109,6 +113,11 @@ pub(super) fn dependents_of_role(change: &CatalogChange, role: Oid) -> Vec<Strin
     let types = change.catalog.types().filter(|ty| ty.owner == role);
     let types = types
         .map(|ty| (ty.database, format!("owner of type {}", describe::shown_type(change, ty.oid))));
+    let searching =
+        change.catalog.databases().flat_map(|own| change.catalog.search_objects_of(own.oid));
+    let types = types.chain(searching.filter(|own| own.owner == role).map(|own| {
+        (own.database, format!("owner of {}", describe::shown_search_object(change, own.oid)))
+    }));
     let collations = change.catalog.collations.values().filter(|own| own.owner == role);
     let types = types.chain(collations.map(|own| {
         (own.database, format!("owner of {}", describe::shown_collation(change, own.oid)))

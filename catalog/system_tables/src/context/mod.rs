@@ -30,7 +30,7 @@ pub struct VirtualContext {
     pub printer: Option<Printer>,
     pub call_finder: Option<CallFinder>,
     pub view_inspector: Option<Inspector>,
-    pub token_mapper: Option<TokenMapper>,
+
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,
     /// The start of the node, in the same unit.
@@ -69,9 +69,6 @@ pub struct VirtualContext {
     /// How the session prints values.
     pub types: Arc<TypeContext>,
 }
-
-/// The token types that a text search configuration indexes, each with the OID of its dictionary.
-type TokenMapper = fn(datum::search::Config) -> Vec<(i32, Oid)>;
 
 #[derive(Clone, Debug)]
 pub struct OperatorInfo {

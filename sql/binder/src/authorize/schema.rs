@@ -1,10 +1,12 @@
 //! Privilege checks for creating, altering and dropping databases, schemas and relations.
 
 use super::{Authorizer, denied};
+use catalog::text_search::SearchDescriptor;
 use catalog::{Oid, Privileges, Rights, Securable};
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterTable, CommentTarget, DdlPlan, NewConstraint,
 };
+use schema_changes::text_search::{AlterSearch, SearchChange};
 use schema_changes::{
     AutoIncrement, NewColumn, NewForeignKey, NewRange, NewTable, NewTypeKind, TypeChange,
 };
@@ -115,6 +117,7 @@ impl Authorizer<'_> {
                 }
             }),
             DdlPlan::Collation(change) => self.change_collation(change),
+            DdlPlan::TextSearch(change) => self.change_text_search(change),
             DdlPlan::CreateExtension { .. } => {
                 self.require(Privileges::CREATE, Securable::Database(self.database))
             }
@@ -330,6 +333,39 @@ impl Authorizer<'_> {
         }
     }
 
+    fn change_text_search(&self, change: &SearchChange) -> Result<()> {
+        match change {
+            SearchChange::Create { schema, .. } => self.create_in(*schema),
+            SearchChange::Alter(oid, action) => {
+                let Some(own) = self.require_search_owner(*oid)? else { return Ok(()) };
+                match action {
+                    AlterSearch::Rename(_) => self.create_in(own.schema),
+                    AlterSearch::SetSchema(to) => self.create_in(*to),
+                    AlterSearch::Owner(to)
+                        if *to != own.owner && !self.rights.is_unrestricted() =>
+                    {
+                        self.may_own_in(*to, own.schema)
+                    }
+                    AlterSearch::Owner(_) | AlterSearch::Redefine { .. } => Ok(()),
+                }
+            }
+            SearchChange::Drop { objects, .. } => {
+                let all = objects.iter().filter_map(|oid| self.catalog.search_object(*oid));
+                all.filter(|own| !self.rights.owns(Securable::Schema(own.schema), self.catalog))
+                    .try_for_each(|own| self.require_search_owner(own.oid).map(drop))
+            }
+        }
+    }
+
+    fn require_search_owner(&self, oid: Oid) -> Result<Option<&SearchDescriptor>> {
+        match self.catalog.search_object(oid) {
+            Some(own) if !self.rights.inherits(own.owner) => {
+                Err(denied(format!("must be owner of {} {}", own.kind.class().word(), own.name)))
+            }
+            found => Ok(found),
+        }
+    }
+
     fn require_collation_owner(&self, oid: Oid) -> Result<()> {
         match self.catalog.collation(oid) {
             Some(own) if !self.rights.inherits(own.owner) => {
@@ -422,6 +458,9 @@ impl Authorizer<'_> {
                 if let Some((ty, _)) = self.catalog.domain_check(oid) =>
             {
                 return self.require_type_owner(ty.oid);
+            }
+            CommentTarget::TextSearch { oid, .. } => {
+                return self.require_search_owner(oid).map(drop);
             }
             CommentTarget::Collation(oid) => return self.require_collation_owner(oid),
             CommentTarget::Publication(oid) => return self.require_publication_owner(oid),

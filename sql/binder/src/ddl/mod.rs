@@ -23,6 +23,7 @@ mod routine;
 mod signature;
 mod statistics;
 mod table;
+mod text_search;
 mod trigger;
 mod types;
 mod view;
@@ -107,6 +108,7 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
         Stmt::AttachIndex { parent, index } => attach_index(binder, parent, index),
         Stmt::Type(stmt) => type_statement(binder, stmt),
         Stmt::Collation(stmt) => collation_statement(binder, stmt),
+        Stmt::TextSearch(class, stmt) => text_search::text_search_statement(binder, *class, stmt),
         Stmt::Extension(stmt) => extension_statement(binder, stmt),
         Stmt::AlterObject { kind, name, if_exists, action } => {
             alter_object(binder, *kind, name, *if_exists, action)
@@ -383,6 +385,10 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
                 .find(|check| check.name == name.name)
                 .ok_or_else(|| SqlError::new("42704", message))?;
             CommentTarget::Constraint(check.oid)
+        }
+        CommentOn::TextSearch(class, name) => {
+            let own = text_search::find(binder, *class, name)?;
+            CommentTarget::TextSearch { class: own.catalog_oid(), oid: own.oid }
         }
         CommentOn::Collation(name) => CommentTarget::Collation(find_collation(binder, name)?.oid),
         CommentOn::EventTrigger(name) => {

@@ -157,7 +157,9 @@ impl Printer<'_> {
         let Some(output) = output else {
             return if is_cast { self.labelled(text, to) } else { quoted(text) };
         };
-        let needs_type = element.as_ref().unwrap_or(&to.ty).is_reg()
+        // A built-in text search configuration is stored as released versions did, since copies of an index are compared by text.
+        let is_built_in = to.ty.names_search_object() && !output.contains('.');
+        let needs_type = element.as_ref().unwrap_or(&to.ty).is_reg() && !is_built_in
             || element.as_ref().unwrap_or(&to.ty).category() == Category::DateTime;
         match self.style {
             Style::Stored if is_cast || needs_type => self.labelled(&output, to),
@@ -196,8 +198,8 @@ impl Printer<'_> {
                     self.names.regoper(self.catalog, ty, *oid, expr::regoper::is_built_in);
                 defined.or_else(|| expr::regoper::name(ty, *oid))
             }
-            (SqlType::Regconfig | SqlType::Regdictionary, _) => {
-                Some(datum::text::to_string(value, ty, types))
+            (SqlType::Regconfig | SqlType::Regdictionary, Datum::Oid(oid)) => {
+                self.names.regsearch(self.catalog, ty, *oid)
             }
             (_, Datum::Array(_) | Datum::Record(_))
                 if self.style != Style::Stored && ty.contains_reg() =>

@@ -1,4 +1,4 @@
-//! `regconfig` and `regdictionary`. All configurations and dictionaries are built in, so names need no catalog.
+//! The built-in configurations and dictionaries. Their names need no catalog.
 
 use crate::Result;
 use sql_error::{SqlError, sqlstate};
@@ -14,7 +14,7 @@ const LANGUAGES: [&str; 28] = [
 /// Each language has two OIDs: its dictionary's, then its configuration's.
 const FIRST_LANGUAGE_OID: u32 = 13_152;
 
-/// A text search configuration: `simple` or a language.
+/// A built-in configuration: `simple` or a language.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     pub oid: u32,

@@ -1,18 +1,22 @@
-//! The values of text search: `tsvector`, `tsquery`, and the names of configurations and dictionaries.
+//! The values of text search: `tsvector`, `tsquery`, and what configurations and dictionaries consist of.
 //!
 //! Splitting text into words, stemming and matching are in `expr`.
 //! <https://www.postgresql.org/docs/15/datatype-textsearch.html>
 
 mod builder;
 mod config;
+mod definition;
 mod literal;
 mod query;
+mod token;
 mod vector;
 
 pub use builder::QueryBuilder;
 pub use config::{Config, Dictionary};
+pub use definition::{Definition, Lexizer, Mapping, Template};
 pub use literal::parse_query_with;
 pub use query::{Node, Operator, Term, TsQuery};
+pub use token::TokenKind;
 pub use vector::{Lexeme, Position, TsVector};
 
 /// The longest lexeme.

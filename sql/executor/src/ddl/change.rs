@@ -187,6 +187,7 @@ pub(super) fn apply(
             removal::drop_types(change, types, behavior(*cascade))?;
         }
         DdlPlan::Collation(own) => collation::change_collation(change, own)?,
+        DdlPlan::TextSearch(own) => schema_changes::text_search::change_text_search(change, own)?,
         DdlPlan::CreateExtension { extension, schema } => {
             extension::create_extension(change, extension, *schema)?
         }
@@ -692,6 +693,7 @@ pub(super) fn comment_key(target: &CommentTarget) -> CommentKey {
         CommentTarget::EventTrigger(oid) => (catalog::builtin::class::EVENT_TRIGGER, *oid, 0),
         CommentTarget::Extension(oid) => (3079, *oid, 0),
         CommentTarget::Collation(oid) => (3456, *oid, 0),
+        CommentTarget::TextSearch { class, oid } => (*class, *oid, 0),
         CommentTarget::Routine(oid) => (1255, *oid, 0),
         CommentTarget::Trigger { trigger, .. } => (2620, *trigger, 0),
         CommentTarget::Policy { policy, .. } => (3256, *policy, 0),

@@ -15,6 +15,7 @@ use datum::{ArrayValue, Datum, SqlType};
 use plan::{
     AlterRelation, CommentTarget, DdlPlan, Planned, PolicyChange, RoutineChange, TriggerChange,
 };
+use schema_changes::text_search::SearchChange;
 use schema_changes::{Address, CollationChange, PublicationChange, StatisticsChange};
 use sql_base::Row;
 use sql_error::SqlResult;
@@ -99,6 +100,9 @@ fn objects_in(catalog: &Catalog, key: ObjectKey) -> Vec<Address> {
         }
         ObjectKey::Extension(oid) if catalog.extension(oid).is_some() => add(class::EXTENSION, oid),
         ObjectKey::Collation(oid) if catalog.collation(oid).is_some() => add(class::COLLATION, oid),
+        ObjectKey::TextSearch(oid) if let Some(own) = catalog.search_object(oid) => {
+            add(own.catalog_oid(), oid)
+        }
         ObjectKey::Routine(oid) if let Some(own) = catalog.routine(oid) => add(own.class(), oid),
         ObjectKey::Sequence(oid) if catalog.sequence(oid).is_some() => add(class::RELATION, oid),
         ObjectKey::Type(oid) if let Some(own) = catalog.defined_type(oid) => {
@@ -221,6 +225,11 @@ fn subject(
             (class::POLICY, policies.find(|own| own.name == *name)?.oid)
         }
         DdlPlan::Statistics(StatisticsChange::Alter(oid, _)) => (class::STATISTICS, *oid),
+        DdlPlan::TextSearch(SearchChange::Alter(oid, _))
+            if let Some(own) = after.search_object(*oid) =>
+        {
+            (own.catalog_oid(), *oid)
+        }
         DdlPlan::Collation(
             CollationChange::Rename(oid, _)
             | CollationChange::SetSchema(oid, _)

@@ -241,6 +241,7 @@ fn depends_on_session(ty: &SqlType, text: &str) -> bool {
         SqlType::Range(range) | SqlType::Multirange(range) => text
             .split(['[', '(', ','])
             .any(|bound| !bound.is_empty() && depends_on_session(&range.element(), bound)),
-        other => other.contains_reg(),
+        // A change of a text search object outdates all plans.
+        other => other.contains_reg() && !other.names_search_object(),
     }
 }

@@ -44,6 +44,7 @@ impl Resolver<'_> {
             columns: Vec::new(),
             routine: None,
             steps: None,
+            search_definitions: Vec::new(),
         });
         Ok(Some(Expr::Call { func, args, position: Position(position) }))
     }

@@ -133,6 +133,7 @@ impl Resolver<'_> {
         let bound = Arc::new(BoundFunction {
             routine: None,
             steps: None,
+            search_definitions: self.search_definitions(&args),
             def: FuncRef(def),
             arg_types,
             result_shape: shape.filter(|_| ty == SqlType::Record),
@@ -177,6 +178,17 @@ impl Resolver<'_> {
             }
             FunctionKind::Window(_) => ResolvedCall::Window(WindowCall { bound, args }),
         })
+    }
+
+    fn search_definitions(&self, args: &[Expr]) -> Vec<(u32, datum::search::Definition)> {
+        let Some(first) = args.first().filter(|own| own.sql_type().names_search_object()) else {
+            return Vec::new();
+        };
+        let only = match first.as_const() {
+            Some(datum::Datum::Oid(oid)) => Some(*oid),
+            _ => None,
+        };
+        self.ctx.facts.object_names().search_definitions(only)
     }
 
     /// `float8(x)`, `text(x)`, `date('..')`: a type's name used as a function is a cast (section 10.3, step 3), if the

@@ -102,6 +102,7 @@ impl Resolver<'_> {
         Ok(Arc::new(BoundFunction {
             routine: None,
             steps: None,
+            search_definitions: Vec::new(),
             def: FuncRef(candidate.def),
             arg_types,
             ctype: crate::Ctype::default(),

@@ -79,6 +79,20 @@ pub trait ObjectNames {
         None
     }
 
+    /// As `ty`, which is `regconfig` or `regdictionary`, reads a name.
+    fn search_object_oid(&self, _ty: &datum::SqlType, _name: &str) -> Option<u32> {
+        None
+    }
+
+    fn search_object_name(&self, _ty: &datum::SqlType, _oid: u32) -> Option<String> {
+        None
+    }
+
+    /// The text search objects that were created in the database: all, or only one.
+    fn search_definitions(&self, _only: Option<u32>) -> Vec<(u32, datum::search::Definition)> {
+        Vec::new()
+    }
+
     /// `pg_table_is_visible` and its kin; `None`: no such object.
     fn is_visible(&self, _kind: ObjectKind, _oid: u32) -> Option<bool> {
         None

@@ -103,6 +103,7 @@ fn bound(function: Function, args: &[Expr], ty: ColumnType, is_stable: bool) -> 
         columns: Vec::new(),
         routine: None,
         steps: None,
+        search_definitions: Vec::new(),
     }
 }
 

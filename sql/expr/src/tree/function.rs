@@ -230,6 +230,9 @@ pub struct BoundFunction {
     /// Set if `routine` is an aggregate.
     #[serde(skip)]
     pub steps: Option<Arc<AggregateSteps>>,
+    /// The created text search objects that its first argument may name. Index builds and feeds have no session to ask.
+    #[serde(skip)]
+    pub search_definitions: Vec<(u32, datum::search::Definition)>,
 }
 
 impl BoundFunction {

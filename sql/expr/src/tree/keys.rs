@@ -64,7 +64,7 @@ pub(crate) fn has_stable_output(ty: &SqlType) -> bool {
     use SqlType::{Date, Defined, Interval, Money, Range, Record, Timestamp, Timestamptz};
     let element = ty.element_type();
     let ty = element.as_ref().unwrap_or(ty);
-    ty.is_reg()
+    ty.is_reg() && !ty.names_search_object()
         || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money)
         || matches!(ty, Record | Defined(_) | Range(_) | SqlType::Multirange(_))
 }

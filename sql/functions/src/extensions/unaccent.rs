@@ -3,7 +3,7 @@
 //! Indexes store the results, so they must not change. <https://www.postgresql.org/docs/15/unaccent.html>
 
 use crate::args::{oid, text};
-use datum::search::Dictionary;
+use datum::search::Lexizer;
 use expr::Volatility;
 use expr::registry::Registry;
 use std::collections::HashMap;
@@ -13,13 +13,12 @@ use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.strict("unaccent(text) text", |args, _| Ok(unaccent(text(args, 0)?).into()));
-    r.strict("unaccent(regdictionary, text) text", |args, _| {
-        match Dictionary::from_oid(oid(args, 0)?)? {
-            Dictionary::Unaccent => Ok(unaccent(text(args, 1)?).into()),
-            other => Err(sql_error::SqlError::not_supported(format!(
-                "unaccent with the dictionary {}",
-                other.name()
-            ))),
+    r.strict("unaccent(regdictionary, text) text", |args, call| {
+        match crate::search::dictionary(oid(args, 0)?, call)? {
+            Lexizer::Unaccent => Ok(unaccent(text(args, 1)?).into()),
+            _ => Err(sql_error::SqlError::not_supported(
+                "unaccent with a dictionary of another template",
+            )),
         }
     });
     r.volatility(Volatility::Immutable);

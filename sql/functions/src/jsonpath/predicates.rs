@@ -133,6 +133,7 @@ pub(crate) fn check_patterns(path: &JsonPath, ctx: &EvalContext<'_>) -> Result<(
         result_shape: None,
         routine: None,
         steps: None,
+        search_definitions: Vec::new(),
         variadic_array: false,
         gives_released_result: false,
         columns: Vec::new(),

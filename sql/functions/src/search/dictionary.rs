@@ -1,49 +1,73 @@
 //! Tokens to lexemes: lower case, no stop words, Snowball stems.
 
-use super::TokenKind;
 use super::tokenizer::tokenize;
+use super::{Config, TokenKind};
 use crate::extensions::unaccent::unaccent;
-use datum::search::{Config, Dictionary, WORD_BYTES_MAX};
+use datum::search::{Lexizer, WORD_BYTES_MAX};
 use expr::{Ctype, EvalContext, Result};
 use pagefind_stem::{Algorithm, Stemmer};
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::LazyLock;
 
 /// A longer token is no word of any language, and is not stemmed.
 const STEMMED_BYTES_MAX: usize = 1000;
 
+/// What a dictionary makes of a token.
+pub(super) enum Outcome {
+    Lexeme(String),
+    StopWord,
+    /// The next dictionary gets this in place of the token.
+    Replaced(String),
+    Unknown,
+}
+
 /// Calls `emit` with the lexeme of each word in `text`, or with `None` for a stop word.
 pub(super) fn lexemes(
-    config: Config,
+    config: &Config,
     text: &str,
     ctx: &EvalContext<'_>,
     mut emit: impl FnMut(Option<String>) -> Result<()>,
 ) -> Result<()> {
-    tokenize(text, ctx, |kind, token| match dictionary_for(config, kind, token) {
-        Some(dictionary) => emit(lexize(dictionary, token)),
-        None => Ok(()),
-    })
+    tokenize(text, ctx, |kind, token| recognize(config, kind, token).map_or(Ok(()), &mut emit))
 }
 
-/// `None` for a token that takes no position.
-pub(super) fn dictionary_for(config: Config, kind: TokenKind, token: &str) -> Option<Dictionary> {
-    kind.dictionary(config).filter(|_| token.len() <= WORD_BYTES_MAX)
-}
-
-/// `None` for a stop word.
-pub(super) fn lexize(dictionary: Dictionary, token: &str) -> Option<String> {
-    let language = match dictionary {
-        Dictionary::Unaccent => return Some(unaccent(token)),
-        Dictionary::Stem(config) if token.len() <= STEMMED_BYTES_MAX => LANGUAGES.get(config.name),
-        Dictionary::Stem(_) | Dictionary::Simple => None,
-    };
-    let word = Some(Ctype::Unicode.to_lower(token)).filter(|word| !word.is_empty())?;
-    let Some(language) = language else { return Some(word) };
-    if language.stop_words.contains(&*word) {
-        return None;
+/// The token's lexeme, which a stop word lacks. `None` if no dictionary knows the token, which then takes no position.
+pub(super) fn recognize(config: &Config, kind: TokenKind, token: &str) -> Option<Option<String>> {
+    let mut token = Cow::Borrowed(Some(token).filter(|own| own.len() <= WORD_BYTES_MAX)?);
+    for (_, lexizer) in config.dictionaries(kind) {
+        match lexize(lexizer, &token) {
+            Outcome::Lexeme(lexeme) => return Some(Some(lexeme)),
+            Outcome::StopWord => return Some(None),
+            Outcome::Replaced(other) => token = other.into(),
+            Outcome::Unknown => {}
+        }
     }
-    let stem = language.stemmer.stem(&word);
-    Some(if stem.is_empty() || stem == word { word } else { stem.into_owned() })
+    None
+}
+
+pub(super) fn lexize(lexizer: Lexizer, token: &str) -> Outcome {
+    let (language, stop_words) = match lexizer {
+        Lexizer::Unaccent => {
+            let plain = unaccent(token);
+            return if plain == token { Outcome::Unknown } else { Outcome::Replaced(plain) };
+        }
+        Lexizer::Snowball { .. } if token.len() > STEMMED_BYTES_MAX => (None, None),
+        Lexizer::Snowball { language, stop_words } => (LANGUAGES.get(language), stop_words),
+        Lexizer::Simple { stop_words, .. } => (None, stop_words),
+    };
+    let word = Ctype::Unicode.to_lower(token);
+    let list = stop_words.and_then(|name| LANGUAGES.get(name));
+    if word.is_empty() || list.is_some_and(|own| own.stop_words.contains(&*word)) {
+        return Outcome::StopWord;
+    }
+    if let Lexizer::Simple { accepts: false, .. } = lexizer {
+        return Outcome::Unknown;
+    }
+    let stem = language
+        .map(|own| own.stemmer.stem(&word))
+        .filter(|stem| !stem.is_empty() && *stem != word);
+    Outcome::Lexeme(stem.map(Cow::into_owned).unwrap_or(word))
 }
 
 struct Language {

@@ -1,12 +1,12 @@
 //! `ts_headline`: its options, and the excerpts of a document with the query's words marked.
 //! <https://www.postgresql.org/docs/15/textsearch-controls.html#TEXTSEARCH-HEADLINE>
 
-use super::dictionary::{dictionary_for, lexize};
+use super::dictionary::recognize;
 use super::excerpt::{Excerpts, Limits, Token};
 use super::tokenizer::tokenize;
-use super::{TokenKind, configurable, json, split_config};
+use super::{Config, TokenKind, configurable, json};
 use crate::args::{int4, text_or, tsquery};
-use datum::search::{Config, Position};
+use datum::search::Position;
 use datum::{Datum, SqlType, TsQuery};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
@@ -21,11 +21,16 @@ pub(super) fn register(r: &mut Registry) {
                 r,
                 format!("ts_headline({ty}, tsquery{options}) {ty}").leak(),
                 |args, call| {
-                    let (config, args) = split_config(args, call.ctx)?;
+                    let (config, args) = Config::of_call(args, call)?;
                     let (query, options) =
                         (tsquery(args, 1)?, Options::parse(text_or(args, 2, "")?, call.ctx)?);
                     let of_text = |text: &str| {
-                        headline(&tokens(config, text, query, call.ctx)?, query, &options, call.ctx)
+                        headline(
+                            &tokens(&config, text, query, call.ctx)?,
+                            query,
+                            &options,
+                            call.ctx,
+                        )
                     };
                     match &args[0] {
                         Datum::Text(text) => Ok(of_text(text)?.into()),
@@ -38,7 +43,7 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn tokens<'a>(
-    config: Config,
+    config: &Config,
     text: &'a str,
     query: &TsQuery,
     ctx: &EvalContext<'_>,
@@ -47,10 +52,11 @@ fn tokens<'a>(
     let (mut tokens, mut at) = (Vec::new(), 0);
     tokenize(text, ctx, |kind, text| {
         ctx.charge(STEP * terms.len())?;
-        let dictionary = dictionary_for(config, kind, text);
-        at = Position::MAX.min(at + u16::from(dictionary.is_some()));
-        let lexeme = dictionary.and_then(|dictionary| lexize(dictionary, text));
-        let hit = lexeme.filter(|lexeme| terms.iter().any(|term| term.names(lexeme.as_bytes())));
+        let lexeme = recognize(config, kind, text);
+        at = Position::MAX.min(at + u16::from(lexeme.is_some()));
+        let hit = lexeme
+            .flatten()
+            .filter(|lexeme| terms.iter().any(|term| term.names(lexeme.as_bytes())));
         tokens.push(Token { kind, text, at, hit });
         check_bytes(size_of_val(&tokens[..]))
     })?;

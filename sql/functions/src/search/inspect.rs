@@ -1,11 +1,12 @@
 //! The functions that show each step of text search: `ts_debug`, `ts_parse`, `ts_token_type` and `ts_lexize`.
 
-use super::dictionary::lexize;
+use super::config::{default_oid, dictionary};
+use super::dictionary::{Outcome, lexize};
 use super::tokenizer::tokenize;
-use super::{TokenKind, default_config, split_config};
+use super::{Config, TokenKind};
 use crate::args::{oid, text, texts};
 use crate::rows::check_rows;
-use datum::search::Dictionary;
+use datum::search::Lexizer;
 use datum::{Datum, SqlType};
 use expr::cast::output_text;
 use expr::registry::{Registry, reads_setting};
@@ -19,15 +20,11 @@ const DEBUG_COLUMNS: &str = "alias text, description text, token text, dictionar
                              dictionary regdictionary, lexemes text[]";
 
 pub(super) fn register(r: &mut Registry) {
-    reads_setting(r.strict("get_current_ts_config() regconfig", |_, call| {
-        Ok(default_config(call.ctx)?.oid.into())
-    }));
-    r.strict("ts_lexize(regdictionary, text) text[]", |args, _| {
-        let (dictionary, token) = (Dictionary::from_oid(oid(args, 0)?)?, text(args, 1)?);
-        Ok(match lexize(dictionary, token) {
-            Some(same) if dictionary == Dictionary::Unaccent && same == token => Datum::Null,
-            lexeme => texts(lexeme),
-        })
+    reads_setting(
+        r.strict("get_current_ts_config() regconfig", |_, call| Ok(default_oid(call.ctx)?.into())),
+    );
+    r.strict("ts_lexize(regdictionary, text) text[]", |args, call| {
+        Ok(lexemes(dictionary(oid(args, 0)?, call)?, text(args, 1)?))
     });
     r.set_of("ts_debug(regconfig, text) record", DEBUG_COLUMNS, debug);
     reads_setting(r.set_of("ts_debug(text) record", DEBUG_COLUMNS, debug));
@@ -50,15 +47,32 @@ pub(super) fn register(r: &mut Registry) {
 }
 
 fn debug(args: &[Datum], call: &Invocation<'_>) -> Result<Vec<Vec<Datum>>> {
-    let (config, args) = split_config(args, call.ctx)?;
+    let (config, args) = Config::of_call(args, call)?;
     token_rows(text(args, 0)?, call, |kind, token| {
-        let ([alias, description], dictionary) =
-            (kind.names().map(Datum::text), kind.dictionary(config));
-        let oid = dictionary.map(Dictionary::oid);
-        let all = Datum::array(SqlType::Regdictionary, oid.into_iter().map(Datum::Oid).collect());
-        let lexemes = dictionary.map(|dictionary| texts(lexize(dictionary, token)));
-        vec![alias, description, token.into(), all, oid.into(), lexemes.into()]
+        let [alias, description] = kind.names().map(Datum::text);
+        let all = config.dictionaries(kind).map(|(oid, _)| Datum::Oid(oid)).collect();
+        // As in PostgreSQL, this ends at a dictionary that only replaces the token.
+        let mut results =
+            config.dictionaries(kind).map(|(oid, own)| (oid.into(), lexemes(own, token)));
+        let (oid, lexemes) =
+            results.find(|(_, own)| !own.is_null()).unwrap_or((Datum::Null, Datum::Null));
+        vec![
+            alias,
+            description,
+            token.into(),
+            Datum::array(SqlType::Regdictionary, all),
+            oid,
+            lexemes,
+        ]
     })
+}
+
+fn lexemes(lexizer: Lexizer, token: &str) -> Datum {
+    match lexize(lexizer, token) {
+        Outcome::Lexeme(word) | Outcome::Replaced(word) => texts([word]),
+        Outcome::StopWord => texts(None::<String>),
+        Outcome::Unknown => Datum::Null,
+    }
 }
 
 fn token_rows(

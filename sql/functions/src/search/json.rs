@@ -1,7 +1,7 @@
 //! Text search in JSON documents. Each key or value is a text of its own: no phrase spans two of them.
 
 use super::vectors::VectorBuilder;
-use super::{configurable, split_config};
+use super::{Config, configurable};
 use crate::args::jsonb;
 use crate::json_text::{Piece, pieces, unquote};
 use datum::{Datum, Jsonb};
@@ -38,12 +38,12 @@ pub(super) fn map_strings(
 }
 
 fn to_tsvector(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
-    let (config, args) = split_config(args, call.ctx)?;
+    let (config, args) = Config::of_call(args, call)?;
     let wanted = if args.len() > 1 { filter(jsonb(args, 1)?)? } else { [Piece::String].into() };
     let mut builder = VectorBuilder::default();
     for (piece, text) in pieces(&output_text(&args[0], &args[0].natural_type(), call.ctx)?) {
         if wanted.contains(&piece)
-            && builder.add(config, &unquote(text)?.unwrap_or_default(), call.ctx)?
+            && builder.add(&config, &unquote(text)?.unwrap_or_default(), call.ctx)?
         {
             builder.skip_position();
         }

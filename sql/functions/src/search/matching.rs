@@ -4,7 +4,7 @@
 //! `a <-> b` intersects those of `b` with those of `a` plus one, and `!a` is the complement of those of `a`.
 
 use super::queries::Parser;
-use super::{default_config, to_tsvector};
+use super::{Config, to_tsvector};
 use crate::args::{text, tsquery, tsvector};
 use datum::search::{Node, Operator, Term};
 use datum::{TsQuery, TsVector};
@@ -29,7 +29,7 @@ pub(super) fn register(r: &mut Registry) {
         text_matches(text(args, 0)?, tsquery(args, 1)?, call.ctx)
     }));
     reads_setting(r.operator("text @@ text bool", |args, call| {
-        let parser = Parser { config: default_config(call.ctx)?, ctx: call.ctx };
+        let parser = Parser { config: &Config::of_session(call.ctx)?, ctx: call.ctx };
         text_matches(text(args, 0)?, &parser.plain(text(args, 1)?)?, call.ctx)
     }));
 }
@@ -108,7 +108,7 @@ impl Document for [Occurrence<'_>] {
 }
 
 fn text_matches(text: &str, query: &TsQuery, ctx: &EvalContext<'_>) -> EvalResult {
-    let vector = [to_tsvector(default_config(ctx)?, &[text], ctx)?];
+    let vector = [to_tsvector(&Config::of_session(ctx)?, &[text], ctx)?];
     Ok(matches(tsvector(&vector, 0)?, query, ctx)?.into())
 }
 

@@ -6,8 +6,9 @@
 //! ```
 //!
 //! Rows and indexes store what the tokenizer and the dictionaries yield, so their output must not change.
-//! There is one parser, and users cannot define configurations or dictionaries.
+//! There is one parser.
 
+mod config;
 mod dictionary;
 mod excerpt;
 mod headline;
@@ -17,25 +18,16 @@ mod matching;
 mod queries;
 mod rank;
 mod rewrite;
-mod token;
+
 mod tokenizer;
 mod vectors;
 
+pub(crate) use config::{Config, dictionary};
 pub(crate) use vectors::to_tsvector;
 
-use datum::Datum;
-use datum::search::Config;
+use datum::search::TokenKind;
+use expr::Kernel;
 use expr::registry::Registry;
-use expr::{EvalContext, Kernel, Result};
-use token::TokenKind;
-
-/// The token types that `config` indexes, each with the oid of its dictionary.
-pub(crate) fn token_dictionaries(config: Config) -> Vec<(i32, u32)> {
-    TokenKind::ALL
-        .iter()
-        .filter_map(|kind| Some((kind.id(), kind.dictionary(config)?.oid())))
-        .collect()
-}
 
 pub(crate) fn register(r: &mut Registry) {
     vectors::register(r);
@@ -48,20 +40,8 @@ pub(crate) fn register(r: &mut Registry) {
     inspect::register(r);
 }
 
-/// Registers a function with and without a first argument of type `regconfig`. Its kernel calls [`split_config`].
+/// Registers a function with and without a first argument of type `regconfig`. Its kernel calls [`Config::of_call`].
 fn configurable(r: &mut Registry, signature: &'static str, kernel: Kernel) {
     r.strict(signature.replacen('(', "(regconfig, ", 1).leak(), kernel);
     expr::registry::reads_setting(r.strict(signature, kernel));
-}
-
-/// The configuration of a call, and its other arguments.
-fn split_config<'a>(args: &'a [Datum], ctx: &EvalContext<'_>) -> Result<(Config, &'a [Datum])> {
-    match args {
-        [Datum::Oid(oid), rest @ ..] => Ok((Config::from_oid(*oid)?, rest)),
-        _ => Ok((default_config(ctx)?, args)),
-    }
-}
-
-fn default_config(ctx: &EvalContext<'_>) -> Result<Config> {
-    Config::parse(&ctx.setting("default_text_search_config")?)
 }

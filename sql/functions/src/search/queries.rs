@@ -1,9 +1,9 @@
 //! The four ways from text to a `tsquery`, and the operators on queries.
 
-use super::{configurable, dictionary, split_config};
+use super::{Config, configurable, dictionary};
 use crate::args::{int4_or, text, tsquery};
 use datum::blanks::is_wide_blank;
-use datum::search::{Config, Node, Operator, Position, QueryBuilder, Term, parse_query_with};
+use datum::search::{Node, Operator, Position, QueryBuilder, Term, parse_query_with};
 use datum::{Datum, TsQuery};
 use expr::ctype::is_alphanumeric;
 use expr::registry::Registry;
@@ -16,12 +16,14 @@ pub(super) fn register(r: &mut Registry) {
             parse_query_with(text, |term| parser.words(&term.word, &term, Operator::Phrase))
         })
     });
-    configurable(r, "plainto_tsquery(text) tsquery", |args, call| parse(args, call, Parser::plain));
+    configurable(r, "plainto_tsquery(text) tsquery", |args, call| {
+        parse(args, call, |parser, text| parser.plain(text))
+    });
     configurable(r, "phraseto_tsquery(text) tsquery", |args, call| {
-        parse(args, call, Parser::phrase)
+        parse(args, call, |parser, text| parser.phrase(text))
     });
     configurable(r, "websearch_to_tsquery(text) tsquery", |args, call| {
-        parse(args, call, Parser::web)
+        parse(args, call, |parser, text| parser.web(text))
     });
     r.operator("tsquery && tsquery tsquery", |args, _| join(args, Operator::And));
     r.operator("tsquery || tsquery tsquery", |args, _| join(args, Operator::Or));
@@ -51,7 +53,7 @@ pub(super) fn register(r: &mut Registry) {
 
 #[derive(Clone, Copy)]
 pub(super) struct Parser<'a> {
-    pub config: Config,
+    pub config: &'a Config,
     pub ctx: &'a EvalContext<'a>,
 }
 
@@ -119,13 +121,13 @@ fn after_or(text: &str) -> Option<&str> {
     (!operand.chars().all(is_wide_blank)).then_some(rest)
 }
 
-fn parse<'a>(
+fn parse(
     args: &[Datum],
-    call: &Invocation<'a>,
-    read: fn(Parser<'a>, &str) -> Result<TsQuery>,
+    call: &Invocation<'_>,
+    read: fn(Parser<'_>, &str) -> Result<TsQuery>,
 ) -> EvalResult {
-    let (config, args) = split_config(args, call.ctx)?;
-    Ok(read(Parser { config, ctx: call.ctx }, text(args, 0)?)?.into())
+    let (config, args) = Config::of_call(args, call)?;
+    Ok(read(Parser { config: &config, ctx: call.ctx }, text(args, 0)?)?.into())
 }
 
 fn join(args: &[Datum], operator: Operator) -> EvalResult {

@@ -1,8 +1,8 @@
 //! `to_tsvector` of text, and the functions that take vectors apart or change them.
 
-use super::{configurable, dictionary, split_config};
+use super::{Config, configurable, dictionary};
 use crate::args::{array, each_text, mismatch, text, texts, tsvector};
-use datum::search::{Config, Lexeme, Position, WEIGHT_LETTERS, weight_of};
+use datum::search::{Lexeme, Position, WEIGHT_LETTERS, weight_of};
 use datum::{Datum, SqlType, TsVector};
 use expr::registry::Registry;
 use expr::{EvalContext, EvalResult, Invocation, Result};
@@ -17,8 +17,8 @@ const LEXEMES_MAX: usize = 1 << 18;
 
 pub(super) fn register(r: &mut Registry) {
     configurable(r, "to_tsvector(text) tsvector", |args, call| {
-        let (config, args) = split_config(args, call.ctx)?;
-        to_tsvector(config, &[text(args, 0)?], call.ctx)
+        let (config, args) = Config::of_call(args, call)?;
+        to_tsvector(&config, &[text(args, 0)?], call.ctx)
     });
     r.operator("tsvector || tsvector tsvector", concatenate);
     r.operator_function("tsvector_concat(tsvector, tsvector) tsvector", "||");
@@ -72,7 +72,7 @@ pub(super) fn register(r: &mut Registry) {
 ///
 /// # Errors
 /// 54000 if the vector is too long.
-pub(crate) fn to_tsvector(config: Config, texts: &[&str], ctx: &EvalContext<'_>) -> EvalResult {
+pub(crate) fn to_tsvector(config: &Config, texts: &[&str], ctx: &EvalContext<'_>) -> EvalResult {
     let mut builder = VectorBuilder::default();
     for text in texts {
         builder.add(config, text, ctx)?;
@@ -89,7 +89,7 @@ pub(super) struct VectorBuilder {
 
 impl VectorBuilder {
     /// Returns whether the text had a lexeme.
-    pub fn add(&mut self, config: Config, text: &str, ctx: &EvalContext<'_>) -> Result<bool> {
+    pub fn add(&mut self, config: &Config, text: &str, ctx: &EvalContext<'_>) -> Result<bool> {
         let mut has_lexeme = false;
         dictionary::lexemes(config, text, ctx, |lexeme| {
             self.at += 1;

@@ -13,6 +13,7 @@ use catalog::temporary::is_temporary;
 use catalog::{BoundSql, Oid, Privileges, Securable};
 use datum::{ColumnType, SqlType};
 use programs::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
+use schema_changes::text_search::{AlterSearch, SearchChange};
 use schema_changes::{
     AutoIncrement, CollationChange, Grant, NewCheck, NewColumn, NewExclusion, NewForeignKey,
     NewIndex, NewKeyConstraint, NewSequence, NewTable, NewType, NewView, SequenceOptions,
@@ -120,6 +121,7 @@ pub enum DdlPlan {
         cascade: bool,
     },
     Collation(CollationChange),
+    TextSearch(SearchChange),
     CreateExtension {
         extension: &'static Extension,
         schema: Oid,
@@ -315,6 +317,9 @@ impl DdlPlan {
             }
             Self::Collation(change) => {
                 matches!(change, CollationChange::Rename(..) | CollationChange::SetSchema(..))
+            }
+            Self::TextSearch(SearchChange::Alter(_, action)) => {
+                matches!(action, AlterSearch::Rename(_) | AlterSearch::SetSchema(_))
             }
             Self::MoveExtension { .. } => true,
             _ => false,
@@ -523,6 +528,10 @@ pub enum CommentTarget {
     Publication(Oid),
     EventTrigger(Oid),
     Collation(Oid),
+    TextSearch {
+        class: Oid,
+        oid: Oid,
+    },
     Routine(Oid),
     Trigger {
         relation: Oid,

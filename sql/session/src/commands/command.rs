@@ -95,7 +95,9 @@ async fn set(
         SettingValue::Values(values) => Some(setting_text(name, values)?),
     };
     if at.is_some_and(|at| {
-        matches!(at, at::ROLE | at::SESSION_AUTHORIZATION) || is_for_superusers(at)
+        matches!(at, at::ROLE | at::SESSION_AUTHORIZATION)
+            || is_for_superusers(at)
+            || crate::session_core::identity::names_search_config(at)
     }) {
         let catalog = session.catalog_for_checks().await?;
         if at == Some(at::SESSION_AUTHORIZATION) {

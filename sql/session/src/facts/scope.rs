@@ -204,6 +204,23 @@ impl ObjectNames for CatalogScope {
         self.spelling().regoper(&self.catalog, ty, oid, expr::regoper::is_built_in)
     }
 
+    fn search_object_oid(&self, ty: &datum::SqlType, name: &str) -> Option<u32> {
+        let (class, parts) = (catalog::text_search::class_named_by(ty), syntax::identifiers(name)?);
+        Some(
+            self.catalog
+                .resolve_search_object(class, self.database, &self.authority.schemas, &parts)?
+                .oid,
+        )
+    }
+
+    fn search_object_name(&self, ty: &datum::SqlType, oid: u32) -> Option<String> {
+        self.spelling().regsearch(&self.catalog, ty, oid)
+    }
+
+    fn search_definitions(&self, only: Option<u32>) -> Vec<(u32, datum::search::Definition)> {
+        self.catalog.search_definitions(self.database, only)
+    }
+
     fn is_visible(&self, kind: ObjectKind, oid: u32) -> Option<bool> {
         match kind {
             ObjectKind::Table | ObjectKind::Sequence => {
@@ -222,6 +239,11 @@ impl ObjectNames for CatalogScope {
             // What is built in lies in pg_catalog, which is always searched.
             ObjectKind::Function => self.has_oid(kind, oid).then_some(true),
             ObjectKind::Collation => self.spelling().finds_collation(&self.catalog, oid),
+            ObjectKind::TextSearch
+                if let Some(is) = self.spelling().finds_search_object(&self.catalog, oid) =>
+            {
+                Some(is)
+            }
             ObjectKind::Statistics => {
                 let (_, object) = catalog::statistics::statistics_object(&self.catalog, oid)?;
                 let path = &self.authority.schemas;

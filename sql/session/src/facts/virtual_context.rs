@@ -139,7 +139,7 @@ impl Facts {
             printer: Some(binder::print_definition),
             call_finder: Some(binder::objects_used),
             view_inspector: Some(binder::view_shape),
-            token_mapper: Some(expr::registry::library().token_dictionaries),
+
             prepared: named("pg_prepared_statements").map_or_else(Vec::new, |n| n.prepared.clone()),
             cursors: named("pg_cursors").map_or_else(Vec::new, |n| n.cursors.clone()),
             prepared_transactions,

@@ -91,7 +91,7 @@ fn affected(key: ObjectKey, old: &Catalog, new: &Catalog) -> Vec<Oid> {
             );
         }
         // Plans do not list these.
-        ObjectKey::Collation(_) | ObjectKey::Extension(_) => {
+        ObjectKey::Collation(_) | ObjectKey::TextSearch(_) | ObjectKey::Extension(_) => {
             objects.extend(new.databases().map(|own| own.oid));
         }
         ObjectKey::Database(oid)
@@ -130,6 +130,7 @@ fn dropped_object(key: ObjectKey, new: &Catalog) -> Option<Oid> {
         ObjectKey::Database(oid) => new.database(oid).is_none().then_some(oid),
         ObjectKey::Role(oid) => new.role(oid).is_none().then_some(oid),
         ObjectKey::Collation(_)
+        | ObjectKey::TextSearch(_)
         | ObjectKey::Extension(_)
         | ObjectKey::Acl(_)
         | ObjectKey::Comment(_)

@@ -3,6 +3,7 @@
 use super::SessionCore;
 use catalog::routine::{PseudoType, RoutineDescriptor, RoutineType};
 use catalog::shadowing::NameScope;
+use catalog::text_search::SearchClass;
 use catalog::{Catalog, Oid, Privileges, Rights, Securable};
 use settings::registry::{SPECS, at, is_for_superusers, position};
 use settings::{Actor, Delegate, Effective};
@@ -150,6 +151,21 @@ impl SessionCore {
                 self.settings.lock().know_role(at::ROLE, role);
                 Ok(())
             }
+            (Some(setting), Some(value)) if names_search_config(setting) => {
+                let (parts, path) =
+                    (syntax::identifiers(value).unwrap_or_default(), &self.effective().schemas);
+                match catalog.resolve_search_object(
+                    SearchClass::Configuration,
+                    self.database_oid,
+                    path,
+                    &parts,
+                ) {
+                    Some(_) => Ok(()),
+                    None => Err(SqlError::invalid_parameter(format!(
+                        "invalid value for parameter \"{name}\": \"{value}\""
+                    ))),
+                }
+            }
             (Some(setting), _) => {
                 authorize_setting(setting, &identity.actor.rights(self.database_oid, catalog))
             }
@@ -215,4 +231,8 @@ pub fn require_replication(rights: &Rights, catalog: &Catalog, action: &str) -> 
     }
     Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, format!("permission denied to {action}"))
         .with_detail("Only roles with the REPLICATION attribute may do that."))
+}
+
+pub(crate) fn names_search_config(setting: usize) -> bool {
+    SPECS[setting].name == "default_text_search_config"
 }

@@ -12,6 +12,7 @@ mod routines;
 mod sql_json;
 mod statement;
 mod statistics;
+mod text_search;
 mod triggers;
 mod types;
 
@@ -25,6 +26,7 @@ pub use routines::*;
 pub use sql_json::*;
 pub use statement::*;
 pub use statistics::*;
+pub use text_search::*;
 pub use triggers::*;
 pub use types::*;
 

@@ -52,7 +52,7 @@ impl Parser<'_> {
             "event" => self.alter_event_trigger(),
             "rule" => self.unsupported("ALTER RULE"),
             "server" => self.unsupported("ALTER SERVER"),
-            "text" => self.unsupported("ALTER TEXT SEARCH"),
+            "text" => self.alter_text_search(),
             _ => Err(self.unexpected()),
         }
     }

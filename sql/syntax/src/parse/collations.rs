@@ -11,12 +11,13 @@ impl Parser<'_> {
         let (if_not_exists, name) = (self.if_not_exists(), self.object_name()?);
         let options = match self.at_word("from") {
             true => vec![(self.label()?, self.object_name()?)],
-            false => self.parenthesised(|p| p.list(Self::collation_option))?,
+            false => self.parenthesised(|p| p.list(Self::named_option))?,
         };
         Ok(Stmt::Collation(CollationStmt::Create { name, if_not_exists, options }))
     }
 
-    fn collation_option(&mut self) -> Result<(Ident, ObjectName)> {
+    /// `option = value`, where the value may name an object.
+    pub(super) fn named_option(&mut self) -> Result<(Ident, ObjectName)> {
         let (option, pos) = (self.label()?, self.pos());
         let value = |name: &str| ObjectName { parts: vec![Ident { name: name.to_owned(), pos }] };
         if !self.accept_op("=") {

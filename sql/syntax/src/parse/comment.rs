@@ -24,6 +24,8 @@ impl Parser<'_> {
             CommentOn::Publication(self.name()?)
         } else if self.accept_words(&["event", "trigger"]) {
             CommentOn::EventTrigger(self.name()?)
+        } else if let Some(class) = self.search_class() {
+            CommentOn::TextSearch(class, self.object_name()?)
         } else if self.accept_word("collation") {
             CommentOn::Collation(self.object_name()?)
         } else if let Some(class) = self.routine_class() {

@@ -67,7 +67,7 @@ impl Parser<'_> {
             "rule" => self.unsupported("CREATE RULE"),
             "statistics" => self.create_statistics(),
             "tablespace" => self.unsupported("CREATE TABLESPACE"),
-            "text" => self.unsupported("CREATE TEXT SEARCH"),
+            "text" => self.create_text_search(),
             _ => Err(self.unexpected()),
         }
     }

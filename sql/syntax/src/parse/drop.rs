@@ -24,6 +24,9 @@ impl Parser<'_> {
         if let Some(class) = self.routine_class() {
             return self.drop_routines(class);
         }
+        if let Some(class) = self.search_class() {
+            return self.drop_text_search(class);
+        }
         if self.at_one_of(&["trigger", "policy"]) {
             return self.drop_trigger_or_policy();
         }
@@ -117,7 +120,7 @@ impl Parser<'_> {
             ("foreign", "DROP FOREIGN TABLE"),
             ("language", "DROP LANGUAGE"),
             ("server", "DROP SERVER"),
-            ("text", "DROP TEXT SEARCH"),
+            ("text", "DROP TEXT SEARCH PARSER or TEMPLATE"),
         ];
         if self.at_words(&["foreign", "data"]) {
             return self.unsupported("DROP FOREIGN DATA WRAPPER");

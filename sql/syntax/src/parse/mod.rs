@@ -48,6 +48,7 @@ mod session;
 mod sql_json;
 mod statement;
 mod statistics;
+mod text_search;
 mod triggers;
 mod types;
 mod unnamed;

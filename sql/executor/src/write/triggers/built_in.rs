@@ -4,8 +4,8 @@ use super::Triggers;
 use crate::deferred::Event;
 use catalog::TableDescriptor;
 use catalog::trigger::TriggerDescriptor;
-use datum::search::Config;
 use datum::{Datum, SqlType};
+use expr::EvalContext;
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::schema::{TriggerEvent, TriggerTiming};
@@ -68,7 +68,7 @@ fn update_tsvector(
     on: &Triggers<'_>,
     trigger: &TriggerDescriptor,
     event: Event,
-    config_of: fn(&str, &TableDescriptor, &[Datum]) -> SqlResult<Config>,
+    config_of: fn(&str, &TableDescriptor, &[Datum], &EvalContext<'_>) -> SqlResult<Datum>,
 ) -> SqlResult<Row> {
     let table = &on.code.table;
     let misuse = |what: &str| {
@@ -84,7 +84,10 @@ fn update_tsvector(
         return Err(misuse("arguments must be tsvector_field, ts_config, text_field1, ..."));
     };
     let target = column(table, "tsvector column", target, &[SqlType::Tsvector], "tsvector")?;
-    let config = config_of(config, table, &new)?;
+    let Datum::Oid(config) = config_of(config, table, &new, &on.ctx.eval())? else {
+        let message = format!("configuration column \"{config}\" must not be null");
+        return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+    };
     let mut texts = Vec::with_capacity(sources.len());
     let mut is_outdated = false;
     for source in sources {
@@ -99,22 +102,27 @@ fn update_tsvector(
     Ok(new)
 }
 
-fn named_config(name: &str, _: &TableDescriptor, _: &[Datum]) -> SqlResult<Config> {
+fn named_config(
+    name: &str,
+    _: &TableDescriptor,
+    _: &[Datum],
+    eval: &EvalContext<'_>,
+) -> SqlResult<Datum> {
     if !name.contains('.') {
         let message = format!("text search configuration name \"{name}\" must be schema-qualified");
         return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, message));
     }
-    Config::parse(name)
+    expr::cast::parse_input(&SqlType::Regconfig.into(), name, eval)
 }
 
-fn config_in_column(name: &str, table: &TableDescriptor, row: &[Datum]) -> SqlResult<Config> {
-    match row[column(table, "configuration column", name, &[SqlType::Regconfig], "regconfig")?] {
-        Datum::Oid(oid) => Ok(Config::from_oid(oid)?),
-        _ => Err(SqlError::new(
-            sqlstate::NULL_VALUE_NOT_ALLOWED,
-            format!("configuration column \"{name}\" must not be null"),
-        )),
-    }
+fn config_in_column(
+    name: &str,
+    table: &TableDescriptor,
+    row: &[Datum],
+    _: &EvalContext<'_>,
+) -> SqlResult<Datum> {
+    Ok(row[column(table, "configuration column", name, &[SqlType::Regconfig], "regconfig")?]
+        .clone())
 }
 
 /// The ordinal of the column that an argument names, which must have one of `types`.

@@ -130,6 +130,7 @@ fn bind(def: FuncRef, element: &SqlType) -> BoundFunction {
         columns: vec![("a".into(), named("_text").into())],
         routine: None,
         steps: None,
+        search_definitions: Vec::new(),
     }
 }
 

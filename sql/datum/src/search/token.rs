@@ -1,17 +1,17 @@
 //! The kinds of tokens, numbered as `ts_token_type` shows them.
 
-use datum::search::{Config, Dictionary};
+use super::{Config, Dictionary};
 
 macro_rules! kinds {
     ($($kind:ident $alias:literal $description:literal)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(super) enum TokenKind { $($kind),* }
+        pub enum TokenKind { $($kind),* }
 
         impl TokenKind {
             pub const ALL: &[Self] = &[$(Self::$kind),*];
 
             /// Its alias and its description.
-            pub(super) fn names(self) -> [&'static str; 2] {
+            pub fn names(self) -> [&'static str; 2] {
                 match self { $(Self::$kind => [$alias, $description]),* }
             }
         }
@@ -49,6 +49,10 @@ impl TokenKind {
         self as i32 + 1
     }
 
+    pub fn from_id(id: i32) -> Option<Self> {
+        Self::ALL.get(usize::try_from(id).ok()?.checked_sub(1)?).copied()
+    }
+
     /// `None` for tokens that are not indexed.
     pub fn dictionary(self, config: Config) -> Option<Dictionary> {
         match self {
@@ -62,7 +66,7 @@ impl TokenKind {
     }
 
     /// Whether the following tokens repeat its text in parts.
-    pub(super) fn is_compound(self) -> bool {
+    pub fn is_compound(self) -> bool {
         matches!(self, Self::Url | Self::NumHyphenated | Self::AsciiHyphenated | Self::Hyphenated)
     }
 }
