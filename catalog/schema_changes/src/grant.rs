@@ -42,6 +42,9 @@ pub fn grant(
     wanted: Option<Privileges>,
     rights: &Rights,
 ) -> Result<()> {
+    if let Securable::Type(_) = object {
+        change.require_upgraded("privileges on types")?;
+    }
     let all = grant.all_on(change.catalog.kind_of(object));
     let asked = wanted.unwrap_or(all);
     let (grantor, possible) = best_grantor(change, object, asked, rights);
@@ -97,7 +100,10 @@ pub(crate) fn apply_default_acl(change: &mut CatalogChange, object: Securable, s
     let (owner, kind) = (change.catalog.owner(object), change.catalog.kind_of(object));
     let of_database = default_acl(change, owner, 0, kind);
     let of_schema = default_acl(change, owner, schema, kind);
-    if of_database.is_none() && of_schema.is_none() {
+    // A node of the previous release cannot load the list of a type.
+    if of_database.is_none() && of_schema.is_none()
+        || kind == SecurableKind::Type && change.has_older_nodes
+    {
         return;
     }
     let mut acl = of_database.map_or_else(|| Acl::default_for(kind, owner), |own| own.acl.clone());
@@ -123,7 +129,10 @@ pub(crate) fn drop_acls(change: &mut CatalogChange, object: Securable) {
     match object {
         Securable::Database(oid) => drop_default_acls(change, |own| own.database == oid),
         Securable::Schema(oid) => drop_default_acls(change, |own| own.schema == oid),
-        Securable::Relation(_) | Securable::Routine(_) | Securable::Column(..) => {}
+        Securable::Relation(_)
+        | Securable::Routine(_)
+        | Securable::Column(..)
+        | Securable::Type(_) => {}
     }
 }
 
@@ -176,11 +185,13 @@ fn default_acl(
         .find(|own| (own.database, own.role, own.schema, own.kind) == wanted)
 }
 
-/// The object and its columns, as far as they have stored ACLs.
+/// The object, its columns and its row type, as far as they have stored ACLs.
 fn with_stored_acl(change: &CatalogChange, object: Securable) -> Vec<Securable> {
     let mut found = Vec::from_iter(change.catalog.acls.contains_key(&object).then_some(object));
     if let Securable::Relation(oid) = object {
         found.extend(change.catalog.column_acls(oid).map(|(id, _)| Securable::Column(oid, id)));
+        found
+            .extend(Some(Securable::Type(oid)).filter(|own| change.catalog.acls.contains_key(own)));
     }
     found
 }

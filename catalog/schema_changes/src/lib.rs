@@ -12,6 +12,7 @@
 //! restore      objects from a backup's catalog
 //! role         roles, memberships, REASSIGN OWNED and DROP OWNED
 //! temporary    ON COMMIT, and what keeps shared objects from depending on temporary ones
+//! type_usage   the privilege USAGE on the types that a change begins to use
 //! respell      keeps the meaning of stored SQL text through renames
 //! collation    CREATE, ALTER and DROP COLLATION
 //! text_search  configurations and dictionaries, and the indexes that use them
@@ -57,6 +58,7 @@ pub mod table;
 pub mod template;
 pub mod temporary;
 pub mod text_search;
+pub mod type_usage;
 pub mod types;
 pub mod view;
 

@@ -53,6 +53,8 @@ pub enum Securable {
     Relation(Oid),
     Column(Oid, ColumnId),
     Routine(Oid),
+    /// A defined type or a row type, but no array and no multirange. From format 9.
+    Type(Oid),
 }
 
 /// ALTER DEFAULT PRIVILEGES: the ACL of the objects that `role` creates.
@@ -259,6 +261,7 @@ impl Securable {
             Self::Database(oid) => (class::DATABASE, oid, 0),
             Self::Schema(oid) => (class::NAMESPACE, oid, 0),
             Self::Routine(oid) => (class::PROC, oid, 0),
+            Self::Type(oid) => (class::TYPE, oid, 0),
             Self::Relation(oid) => (class::RELATION, oid, 0),
             Self::Column(oid, column) => (class::RELATION, oid, column.0),
         }
@@ -269,6 +272,7 @@ impl Securable {
             (class::DATABASE, oid, 0) => Some(Self::Database(oid)),
             (class::NAMESPACE, oid, 0) => Some(Self::Schema(oid)),
             (class::PROC, oid, 0) => Some(Self::Routine(oid)),
+            (class::TYPE, oid, 0) => Some(Self::Type(oid)),
             (class::RELATION, oid, 0) => Some(Self::Relation(oid)),
             (class::RELATION, oid, column) => Some(Self::Column(oid, ColumnId(column))),
             _ => None,

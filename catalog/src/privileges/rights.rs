@@ -133,7 +133,7 @@ impl Rights {
         let (reads, writes) = (roles.contains(&READ_ALL_DATA), roles.contains(&WRITE_ALL_DATA));
         let mut held = catalog.acl(object).privileges_of(roles);
         match object {
-            Securable::Database(_) | Securable::Routine(_) => {}
+            Securable::Database(_) | Securable::Routine(_) | Securable::Type(_) => {}
             Securable::Schema(temporary::TEMPORARY_SCHEMA) => held |= Privileges::USAGE,
             Securable::Schema(_) if reads || writes => held |= Privileges::USAGE,
             Securable::Schema(_) => {}

@@ -32,6 +32,7 @@ impl Catalog {
             Securable::Database(oid) => self.database(oid).map(|database| database.owner),
             Securable::Schema(oid) => self.schema(oid).map(|schema| schema.owner),
             Securable::Routine(oid) => self.routine(oid).map(|routine| routine.owner),
+            Securable::Type(oid) => self.type_place(0, oid).map(|place| place.owner),
             Securable::Relation(oid) | Securable::Column(oid, _) => {
                 self.relation_by_oid(oid).map(|relation| relation.owner())
             }
@@ -47,6 +48,7 @@ impl Catalog {
             Securable::Relation(_) => SecurableKind::Table,
             Securable::Column(..) => SecurableKind::Column,
             Securable::Routine(_) => SecurableKind::Function,
+            Securable::Type(_) => SecurableKind::Type,
         }
     }
 
@@ -108,6 +110,9 @@ impl Catalog {
     pub fn describe(&self, object: Securable) -> (&'static str, String) {
         let (kind, name) = match object {
             Securable::Database(oid) => ("database", self.database(oid).map(|d| d.name.clone())),
+            Securable::Type(oid) => {
+                ("type", self.type_place(0, oid).map(|own| own.name.to_owned()))
+            }
             Securable::Schema(oid) => ("schema", self.schema_name(oid).map(str::to_owned)),
             Securable::Routine(oid) => self
                 .routine(oid)
@@ -127,11 +132,22 @@ impl Catalog {
             Securable::Database(_) => return None,
             Securable::Schema(oid) => oid,
             Securable::Routine(oid) => self.routine(oid)?.schema,
+            Securable::Type(oid) => self.type_place(0, oid)?.schema,
             Securable::Relation(oid) | Securable::Column(oid, _) => {
                 self.relation_by_oid(oid)?.schema()
             }
         };
         self.schema(schema).map(|schema| schema.database)
+    }
+
+    /// The object whose privileges govern a type: an array has those of its element, and a multirange those of its range.
+    /// `None` for a built-in type.
+    pub fn type_securable(&self, oid: Oid) -> Option<Securable> {
+        let own = self.column_type(oid)?.defined_oid()?;
+        Some(Securable::Type(match self.defined_type(own).map(|ty| &ty.kind) {
+            Some(crate::types::TypeKind::Multirange(range)) => range.oid(),
+            _ => own,
+        }))
     }
 
     /// Whether PUBLIC has EXECUTE on the routine.

@@ -271,3 +271,12 @@ fn hash(word: &[u8]) -> u64 {
         (hash ^ u64::from(byte.to_ascii_lowercase())).wrapping_mul(0x0100_0000_01b3)
     })
 }
+
+/// The column, attribute or parameter types of the relation, type or routine `oid`.
+pub fn declared_types(catalog: &Catalog, oid: Oid) -> impl Iterator<Item = &datum::ColumnType> {
+    let of_view = catalog.view(oid).into_iter().flat_map(|own| &own.columns).map(|own| &own.ty);
+    of_view
+        .chain(catalog.table(oid).into_iter().flat_map(|own| own.types()))
+        .chain(catalog.defined_type(oid).into_iter().flat_map(|own| own.parts()))
+        .chain(catalog.routine(oid).into_iter().flat_map(|own| own.types()))
+}

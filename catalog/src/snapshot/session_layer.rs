@@ -103,11 +103,12 @@ fn temporary_comments(catalog: &Catalog) -> impl Iterator<Item = (&CommentKey, &
 }
 
 fn temporary_acls(catalog: &Catalog) -> impl Iterator<Item = (&Securable, &Acl)> {
-    let kinds: [fn(Oid) -> Securable; 4] = [
+    let kinds: [fn(Oid) -> Securable; 5] = [
         Securable::Schema,
         Securable::Relation,
         |oid| Securable::Column(oid, ColumnId(0)),
         Securable::Routine,
+        Securable::Type,
     ];
     kinds
         .into_iter()

@@ -69,6 +69,7 @@ pub(crate) fn types(
         let has_array = !ty.ty.is_array();
         let own = row(&ty)
             .put("typname", place.name)
+            .put("typacl", crate::privileges::acl_column(catalog::Securable::Type(oid), catalog))
             .put("typarray", if has_array { oid + ARRAY_OID_OFFSET } else { 0 });
         let own = match catalog.defined_type(oid).map(|ty| &ty.kind) {
             Some(TypeKind::Enum(_)) => own.put("typtype", b'e'),

@@ -435,6 +435,7 @@ fn voids_acl(object: ObjectKey, before: &Catalog, after: &Catalog) -> bool {
         ObjectKey::Database(oid) => Securable::Database(oid),
         ObjectKey::Schema(oid) => Securable::Schema(oid),
         ObjectKey::Routine(oid) => Securable::Routine(oid),
+        ObjectKey::Type(oid) => Securable::Type(oid),
         ObjectKey::Table(oid) | ObjectKey::View(oid) | ObjectKey::Sequence(oid) => {
             Securable::Relation(oid)
         }

@@ -6,6 +6,7 @@
 use catalog::acl::Acl;
 use catalog::definitions::Definition;
 use catalog::extension::Extension;
+use catalog::snapshot::references::declared_types;
 use catalog::sql_text::{QualifiedName, qualified_names, unqualified_constants};
 use catalog::{
     Catalog, ColumnId, Dependency, ObjectKey, Oid, Relation, TableDescriptor, index_method,
@@ -81,7 +82,7 @@ pub(super) fn new_references(
     // A change of a type leaves the records of the types that contain it as they are.
     while let Some(oid) = open.pop() {
         if oid != 0 && references.insert(Reference::Object(oid)) {
-            open.extend(types_of(after, oid).filter_map(ColumnType::defined_oid));
+            open.extend(declared_types(after, oid).filter_map(ColumnType::defined_oid));
         }
     }
     references
@@ -93,17 +94,10 @@ fn is_retyped(oid: Oid, before: &Catalog, after: &Catalog) -> bool {
         Some((old, new)) => old.columns.iter().any(|was| {
             new.column(was.id).is_some_and(|own| own.ty != was.ty || own.collation != was.collation)
         }),
-        None => types_of(before, oid).zip(types_of(after, oid)).any(|(old, new)| old != new),
+        None => {
+            declared_types(before, oid).zip(declared_types(after, oid)).any(|(old, new)| old != new)
+        }
     }
-}
-
-/// The column, attribute or parameter types of the relation, type or routine `oid`.
-fn types_of(catalog: &Catalog, oid: Oid) -> impl Iterator<Item = &ColumnType> {
-    let of_view = catalog.view(oid).into_iter().flat_map(|own| &own.columns).map(|own| &own.ty);
-    of_view
-        .chain(catalog.table(oid).into_iter().flat_map(|own| own.types()))
-        .chain(catalog.defined_type(oid).into_iter().flat_map(|own| own.parts()))
-        .chain(catalog.routine(oid).into_iter().flat_map(|own| own.types()))
 }
 
 /// What one record refers to. Empty if the catalog does not have it.
@@ -231,7 +225,7 @@ impl<'a> Record<'a> {
 
     /// The types, triggers and stored texts of the relation, type or routine `oid`.
     fn typed<P>(&mut self, oid: Oid, definitions: Vec<(P, Definition<'a>)>, catalog: &'a Catalog) {
-        for ty in types_of(catalog, oid) {
+        for ty in declared_types(catalog, oid) {
             let element = ty.element();
             let extension = Extension::with_type(element.as_ref().unwrap_or(ty).ty.sql_name());
             let extension =

@@ -289,6 +289,7 @@ pub(crate) fn drop_securables(
         Securable::Schema(oid) => Some(Object::Schema(oid)),
         Securable::Relation(oid) => Some(Object::Relation(oid)),
         Securable::Routine(oid) => Some(Object::Routine(oid)),
+        Securable::Type(oid) => Some(Object::Type(oid)),
         Securable::Database(_) | Securable::Column(..) => None,
     });
     let types = change.catalog.types_of(change.database).filter(|ty| owners.contains(&ty.owner));

@@ -33,6 +33,7 @@ pub fn reassign_owned(change: &mut CatalogChange, role: Oid, to: Oid) -> Result<
                 table::set_owner(change, oid, to)?
             }
             Securable::Routine(oid) => routine::alter_routine(change, oid, |own| own.owner = to)?,
+            Securable::Type(oid) => types::alter_type(change, oid, &TypeChange::Owner(to))?,
         }
     }
     let before = change.catalog.clone();

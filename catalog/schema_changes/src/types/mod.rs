@@ -2,7 +2,9 @@
 
 pub(crate) mod range;
 
+use crate::grant;
 use crate::{CatalogChange, NewCheck, NewRange, Validation};
+use catalog::Securable;
 use catalog::builtin::class;
 use catalog::naming::free_name;
 use catalog::partition::HashVersion;
@@ -106,7 +108,9 @@ pub fn create_type(change: &mut CatalogChange, new: NewType) -> Result<Oid> {
     expect_free_type_name(change, new.schema, &new.name)?;
     let (kind, changes): (_, Vec<_>) = match new.kind {
         NewTypeKind::Range(range) => {
-            return range::create_range(change, new.schema, new.name, range);
+            let oid = range::create_range(change, new.schema, new.name, range)?;
+            grant::apply_default_acl(change, Securable::Type(oid), new.schema);
+            return Ok(oid);
         }
         NewTypeKind::Enum(labels) => {
             let add = |name| TypeChange::AddLabel { name, beside: None, if_not_exists: false };
@@ -127,6 +131,7 @@ pub fn create_type(change: &mut CatalogChange, new: NewType) -> Result<Oid> {
     let mut ty = new_type(change, oid, new.schema, new.name, kind);
     changes.iter().try_for_each(|action| change_type(change, &mut ty, action))?;
     change.put_type(ty);
+    grant::apply_default_acl(change, Securable::Type(oid), new.schema);
     Ok(oid)
 }
 
@@ -191,7 +196,12 @@ fn change_type(
             expect_free_type_name(change, *schema, &name)?;
             ty.schema = *schema;
         }
-        (C::Owner(role), _) => ty.owner = *role,
+        (C::Owner(role), _) => {
+            for oid in ty.counterpart().into_iter().chain([ty.oid]) {
+                grant::transfer_acls(change, Securable::Type(oid), *role);
+            }
+            ty.owner = *role;
+        }
         (C::AddLabel { .. } | C::RenameLabel { .. }, TypeKind::Enum(labels)) => {
             change_labels(change, labels, action)?;
         }
@@ -520,6 +530,7 @@ pub(crate) fn remove_type(change: &mut CatalogChange, oid: Oid) {
     let Some(ty) = change.catalog.remove_type(oid) else { return };
     change.touched.insert(ObjectKey::Type(oid));
     change.drop_comments(class::TYPE, oid, None);
+    grant::drop_acls(change, Securable::Type(oid));
     change.drop_comments(class::RELATION, oid, None);
     for check in ty.domain().iter().flat_map(|domain| &domain.checks) {
         change.drop_comments(class::CONSTRAINT, check.oid, None);

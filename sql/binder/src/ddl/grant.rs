@@ -53,6 +53,41 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
             };
             names.iter().map(target).collect::<Result<_>>()?
         }
+        GrantOn::Types { names, are_domains } => {
+            let (wanted, mut targets) = (of_whole_objects(items, SecurableKind::Type)?, Vec::new());
+            for name in names {
+                match type_target(binder, name, *are_domains)? {
+                    Some(ty) => targets.push((ty, wanted)),
+                    None => {
+                        keep_public_usage(binder, &grant, &format!("the built-in type {name}"))?
+                    }
+                }
+            }
+            targets
+        }
+        GrantOn::Languages(names) => {
+            of_whole_objects(items, SecurableKind::Type)?;
+            for Ident { name, .. } in names {
+                match name.as_str() {
+                    "sql" | "plpgsql" => {
+                        keep_public_usage(binder, &grant, &format!("language {name}"))?
+                    }
+                    "c" | "internal" => {
+                        return Err(SqlError::new(
+                            sqlstate::WRONG_OBJECT_TYPE,
+                            format!("language \"{name}\" is not trusted"),
+                        ));
+                    }
+                    _ => {
+                        return Err(SqlError::new(
+                            sqlstate::UNDEFINED_OBJECT,
+                            format!("language \"{name}\" does not exist"),
+                        ));
+                    }
+                }
+            }
+            Vec::new()
+        }
         GrantOn::Sequences(names) => sequence_targets(&resolve_relations(binder, names)?, items)?,
         GrantOn::Relations(names) => {
             table_targets(binder, &resolve_relations(binder, names)?, items)?
@@ -125,6 +160,44 @@ fn default_privileges(
             .collect::<Result<_>>()?,
     };
     Ok(ddl(plan, "ALTER DEFAULT PRIVILEGES"))
+}
+
+/// `None` for a built-in type.
+fn type_target(
+    binder: &Binder<'_>,
+    name: &ObjectName,
+    is_domain: bool,
+) -> Result<Option<Securable>> {
+    let Some(ty) = crate::types::find_type(binder, name)? else {
+        return Err(SqlError::new(
+            sqlstate::UNDEFINED_OBJECT,
+            format!("type \"{name}\" does not exist"),
+        ));
+    };
+    if is_domain && ty.own_domain().is_none() {
+        return Err(SqlError::new(
+            sqlstate::WRONG_OBJECT_TYPE,
+            format!("\"{}\" is not a domain", name.name()),
+        ));
+    }
+    let object = binder.context.catalog.type_securable(ty.oid());
+    if object.is_some_and(|own| own != Securable::Type(ty.oid())) {
+        return Err(SqlError::new(
+            sqlstate::INVALID_GRANT_OPERATION,
+            "cannot set privileges of array and multirange types",
+        )
+        .with_hint("Set the privileges of the element type or the range type instead."));
+    }
+    Ok(object)
+}
+
+/// For an object that PUBLIC may always use: only a statement that leaves this true can be accepted.
+fn keep_public_usage(binder: &mut Binder<'_>, grant: &Grant, object: &str) -> Result<()> {
+    if grant.is_revoke && grant.grantees.contains(&PUBLIC) {
+        return Err(SqlError::unsupported(format!("revoking USAGE on {object} from PUBLIC")));
+    }
+    binder.found.ignore(format_args!("a privilege on {object}"), "every role may use it");
+    Ok(())
 }
 
 fn resolve_relations<'a>(binder: &Binder<'a>, names: &[ObjectName]) -> Result<Vec<Relation<'a>>> {

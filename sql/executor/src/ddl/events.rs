@@ -270,6 +270,7 @@ fn privileges_row(plan: &DdlPlan, tag: &str, catalog: &Catalog) -> Option<Row> {
         DdlPlan::DefaultPrivileges { kind, .. } => format!("{}S", kind.word().to_uppercase()),
         DdlPlan::Grant { targets, .. } => match targets.first()?.0 {
             Securable::Schema(_) => "SCHEMA",
+            Securable::Type(_) => "TYPE",
             Securable::Routine(_) => "FUNCTION",
             Securable::Relation(oid) if catalog.sequence(oid).is_some() => "SEQUENCE",
             _ => "TABLE",

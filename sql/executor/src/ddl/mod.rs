@@ -104,6 +104,11 @@ impl SchemaChange {
         }
         change.link_types()?;
         temporary::check_persistence(&change)?;
+        schema_changes::type_usage::check_new_uses(
+            &ctx.catalog,
+            change.catalog(),
+            ctx.host.rights(),
+        )?;
         let update = change.finish().uncommitted(&ctx.catalog);
         expiry::check_changed(&ctx.catalog, &update.catalog)?;
         Ok(Self { update, more, job_index: None, copies_at: None })
@@ -134,6 +139,11 @@ impl SchemaChange {
         }
         change.link_types()?;
         temporary::check_persistence(&change)?;
+        schema_changes::type_usage::check_new_uses(
+            &ctx.catalog,
+            change.catalog(),
+            ctx.host.rights(),
+        )?;
         let update = change.finish().uncommitted(&ctx.catalog);
         Ok(Self { update, more, job_index: step.map(|(index, _)| index), copies_at: None })
     }

@@ -77,6 +77,9 @@ impl Facts {
             (ObjectKind::Function, _) if self.scope.catalog.routine(oid).is_some() => {
                 on(Securable::Routine(oid))
             }
+            (ObjectKind::Type, _) if let Some(ty) = self.scope.catalog.type_securable(oid) => {
+                on(ty)
+            }
             (ObjectKind::Table | ObjectKind::Sequence, _) => on(Securable::Relation(oid)),
             (_, ObjectName::Column { column, number, .. }) => columns
                 .filter(|(id, name)| {

@@ -101,6 +101,7 @@ fn affected(key: ObjectKey, old: &Catalog, new: &Catalog) -> Vec<Oid> {
             | Securable::Schema(oid)
             | Securable::Relation(oid)
             | Securable::Column(oid, _)
+            | Securable::Type(oid)
             | Securable::Routine(oid),
         ) => objects.push(oid),
         ObjectKey::Comment(_) | ObjectKey::Setting(_) | ObjectKey::DefaultAcl(_) => {}

@@ -385,6 +385,11 @@ pub enum GrantOn {
     Schemas(Vec<Ident>),
     Databases(Vec<Ident>),
     Sequences(Vec<ObjectName>),
+    Types {
+        names: Vec<ObjectName>,
+        are_domains: bool,
+    },
+    Languages(Vec<Ident>),
     Routines(Vec<super::RoutineRef>),
     AllRoutinesInSchema(super::RoutineClass, Vec<Ident>),
     AllInSchema(crate::schema::SecurableKind, Vec<Ident>),

@@ -15,10 +15,7 @@ const ROUTINES: [(&str, &str, RoutineClass); 3] = [
 ];
 
 /// Kinds of object that have no privileges here, by their first word.
-const OTHER_OBJECTS: [(&str, &str); 7] = [
-    ("type", "TYPE"),
-    ("domain", "DOMAIN"),
-    ("language", "LANGUAGE"),
+const OTHER_OBJECTS: [(&str, &str); 4] = [
     ("tablespace", "TABLESPACE"),
     ("foreign", "FOREIGN DATA WRAPPER or SERVER"),
     ("large", "LARGE OBJECT"),
@@ -223,6 +220,15 @@ impl Parser<'_> {
         }
         if self.accept_kind("sequence") {
             return Ok(GrantOn::Sequences(self.object_names()?));
+        }
+        if let Some(word) = ["type", "domain"].into_iter().find(|word| self.accept_kind(word)) {
+            return Ok(GrantOn::Types {
+                names: self.object_names()?,
+                are_domains: word == "domain",
+            });
+        }
+        if self.accept_kind("language") {
+            return Ok(GrantOn::Languages(self.names()?));
         }
         if let Some((_, kind)) = OTHER_OBJECTS.into_iter().find(|(word, _)| self.accept_kind(word))
         {
