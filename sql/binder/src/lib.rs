@@ -17,6 +17,7 @@
 //! planned         a bound query as a plan
 //! oltp            queries that one table's keys answer
 //! simplify        EXISTS and IN as joins
+//! xmin_order      refuses an ordering by xmin
 //! types           type names
 //! noting          fills in the notes
 //! state           `Binder`
@@ -50,6 +51,7 @@ mod simplify;
 mod state;
 mod statement;
 mod types;
+mod xmin_order;
 
 pub use bind::{bind, constant};
 pub use built_in_names::{hides_built_in, type_named};

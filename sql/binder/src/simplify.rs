@@ -28,6 +28,7 @@ use syntax::Result;
 /// # Errors
 /// 57014 if the statement is cancelled.
 pub fn simplify(mut rel: Rel, eval: &EvalContext<'_>) -> Result<Rel> {
+    crate::xmin_order::refuse_order_by_xmin(&mut rel)?;
     simplify_node(&mut rel, eval)?;
     Ok(rel)
 }

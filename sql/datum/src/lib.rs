@@ -81,6 +81,7 @@ pub mod typmod;
 mod value;
 mod varint;
 mod vector;
+pub mod xid;
 pub mod xml;
 mod zone;
 

@@ -53,6 +53,8 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Int8, Numeric | Float4 | Float8) => Some(Implicit),
         (Int2 | Int4 | Int8 | Oid, to) if *to == Oid || to.is_reg() => Some(Implicit),
         (Int4, Int2) | (Int8, Int2 | Int4) => Some(Assignment),
+        // `xid8` is an alias of `bigint`.
+        (Int8, Xid) => Some(Explicit),
         (Int4, Bool | Char) | (Bool, Int4) | (Char, Int4) => Some(Explicit),
         (Numeric, Float4 | Float8) | (Float4, Float8) => Some(Implicit),
         (Numeric, Int2 | Int4 | Int8) => Some(Assignment),
@@ -391,6 +393,9 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             },
             value => read_text(&value, from, to, ctx),
         },
+        SqlType::Xid if let Datum::Int8(id) = value => Ok(Datum::Oid(
+            u32::try_from(id).unwrap_or_else(|_| datum::xid::of_transaction(id as u64)),
+        )),
         SqlType::Bytea => match value {
             Datum::Int2(v) => Ok(Datum::bytea(v.to_be_bytes())),
             Datum::Int4(v) => Ok(Datum::bytea(v.to_be_bytes())),

@@ -40,6 +40,7 @@
 mod accumulator;
 mod bound_routine;
 pub mod cast;
+mod commit_timestamp;
 mod context;
 pub mod copy_names;
 pub mod ctype;

@@ -59,6 +59,11 @@ pub trait ConnectionInfo {
 
 /// Transaction ids and snapshots.
 pub trait TransactionInfo {
+    /// When the version of a row that has this `xmin` was committed. `None` for a version that this transaction has written.
+    fn row_commit_timestamp(&self, _table: u32, _tid: &[u8], _xmin: u32) -> Result<Option<i64>> {
+        Err(SqlError::not_supported("shanghai_commit_timestamp in this place"))
+    }
+
     fn transaction_id(&self) -> Result<i64> {
         Err(SqlError::not_supported("txid_current()"))
     }

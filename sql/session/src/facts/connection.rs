@@ -56,6 +56,10 @@ impl ConnectionInfo for Facts {
 }
 
 impl TransactionInfo for Facts {
+    fn row_commit_timestamp(&self, table: u32, tid: &[u8], xmin: u32) -> expr::Result<Option<i64>> {
+        Ok(self.commit_timestamp(table, tid, xmin)?.map(|at| at.0 as i64))
+    }
+
     fn transaction_id(&self) -> expr::Result<i64> {
         let id = self.wait_for(async { Ok(self.txn.assign_id().await?) })?.0;
         self.core.assigned_id.store(id, std::sync::atomic::Ordering::Relaxed);

@@ -3,6 +3,7 @@
 mod administration;
 mod advisory_locks;
 mod built_ins;
+mod commit_timestamps;
 mod connection;
 mod counters;
 mod definitions;
@@ -64,6 +65,7 @@ pub(crate) struct Facts {
 pub(crate) struct Seen {
     pub locks: LocksSeen,
     counters: counters::CountersSeen,
+    versions: commit_timestamps::VersionsSeen,
     reserving: OnceLock<Reserving>,
 }
 

@@ -1,4 +1,4 @@
-//! The system columns `tableoid`, `ctid`, `xmin` and `xmax`.
+//! The system columns `tableoid`, `ctid`, `xmin`, `xmax` and `shanghai_commit_timestamp`.
 //!
 //! `xmin` is read from the stored row, and `ctid` is computed from it and the row's key. Either can change what a scan must give,
 //! and FROM is bound before the expressions that use them. So the first mention is noted, and the statement is bound again.
@@ -228,6 +228,13 @@ pub(crate) fn system_column(
     qualifier: &[Ident],
     name: &Ident,
 ) -> Result<Option<Expr>> {
+    if name.name == "shanghai_commit_timestamp" {
+        let mut part = |own: &str| {
+            system_column(binder, qualifier, &Ident { name: own.to_owned(), pos: name.pos })
+        };
+        let row = part("tableoid")?.zip(part("ctid")?).zip(part("xmin")?);
+        return Ok(row.map(|((table, tid), xmin)| Expr::commit_timestamp([table, tid, xmin])));
+    }
     let known = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
     let Some(column) = known.into_iter().find(|own| *own == name.name) else { return Ok(None) };
     let Some(Found { level, relation, position, presence }) =
