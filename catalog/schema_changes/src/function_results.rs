@@ -5,6 +5,7 @@
 
 use crate::dependency::Object;
 use crate::{CatalogChange, DropBehavior, namespace, removal};
+use catalog::collation::{DEFAULT_COLLATION, column_collation};
 use catalog::partition::KeySource;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, FunctionResults, IndexDescriptor, Oid, Result, TableDescriptor};
@@ -13,13 +14,13 @@ use sql_error::SqlError;
 /// One of these is in each call whose result [`FunctionResults::ReleasedHashes`] corrects.
 const CORRECTED_WORDS: [&str; 4] = ["^", "pow", "extract", "date_part"];
 const HASH_WORDS: [&str; 1] = ["hashtext"];
+/// These were corrected only in the ICU collations of Greek and Lithuanian.
+const CASE_WORDS: [&str; 5] = ["upper", "lower", "fold", "ilike", "~~*"];
 
 /// The databases that [`correct`] would switch.
 pub fn due(catalog: &Catalog) -> impl Iterator<Item = Oid> {
     let released = catalog.databases().filter(|own| own.results.are_released()).map(|own| own.oid);
-    released.filter(|oid| {
-        catalog.tables_of(*oid).all(|table| !has_key_with(catalog, table, &CORRECTED_WORDS))
-    })
+    released.filter(|oid| catalog.tables_of(*oid).all(|table| !has_corrected_key(catalog, table)))
 }
 
 pub fn correct(change: &mut CatalogChange) -> Result<()> {
@@ -41,10 +42,9 @@ pub fn drop_stale_temporary_keys(
     let mut stale = Vec::new();
     for table in before.tables_of(change.database).filter(|own| is_temporary(own.oid)) {
         let has_word = |indexes: &[IndexDescriptor]| {
-            has_key_with(
+            has_corrected_key(
                 before,
                 &TableDescriptor { indexes: indexes.to_vec(), ..(**table).clone() },
-                &CORRECTED_WORDS,
             )
         };
         if has_word(&[]) {
@@ -72,8 +72,7 @@ pub(crate) fn check_copy(
     let results =
         |catalog: &Catalog, oid| catalog.database(oid).map(|own| own.results).unwrap_or_default();
     let (from, to) = (results(source, table.database), results(&change.catalog, change.database));
-    let differs = from.are_released() != to.are_released()
-        && has_key_with(source, table, &CORRECTED_WORDS)
+    let differs = from.are_released() != to.are_released() && has_corrected_key(source, table)
         || from.has_released_hashes() != to.has_released_hashes()
             && has_key_with(source, table, &HASH_WORDS);
     if !differs {
@@ -86,6 +85,23 @@ pub(crate) fn check_copy(
     Err(SqlError::unsupported(what)
         .with_detail("An index or a partition key of the table may hold such results.")
         .with_hint("Restore its whole database under another name, and copy the rows from there."))
+}
+
+fn has_corrected_key(catalog: &Catalog, table: &TableDescriptor) -> bool {
+    let has_own_cases = |oid: Oid| {
+        let icu = catalog.locale(table.database, oid).filter(|own| own.icu.is_some());
+        icu.and_then(|own| own.collator.as_ref())
+            .is_some_and(|own| matches!(own.language(), "el" | "lt"))
+    };
+    let may_use_such_collation = || {
+        let of_columns =
+            table.columns.iter().filter_map(|own| column_collation(&own.ty, own.collation));
+        let created = catalog.collations_of(table.database).map(|own| own.oid);
+        of_columns.chain(created).chain([DEFAULT_COLLATION]).any(has_own_cases)
+            || has_key_with(catalog, table, &["\"el-", "\"lt-"])
+    };
+    has_key_with(catalog, table, &CORRECTED_WORDS)
+        || has_key_with(catalog, table, &CASE_WORDS) && may_use_such_collation()
 }
 
 /// Any expression may reach such a call through a routine, an operator or a cast of the database.

@@ -4,6 +4,8 @@
 //! maps to exactly one, whatever its neighbours are: `ß` has no upper case, and `Σ` is always `σ`. In ICU's, `ß` becomes
 //! `SS`, and `Σ` at the end of a word `ς`.
 
+mod languages;
+
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -14,6 +16,10 @@ pub enum Ctype {
     Icu,
     /// As `Icu`, with the dotted and the dotless I of Turkish and Azerbaijani.
     Turkic,
+    /// As `Icu`, but upper case has no accents. From format 9.
+    Greek,
+    /// As `Icu`, but a lower-case `i` keeps its dot under an accent. From format 9.
+    Lithuanian,
 }
 
 impl Ctype {
@@ -50,11 +56,17 @@ impl Ctype {
         single.unwrap_or(c)
     }
 
+    /// Whether some letters have another case than in Unicode's tables.
+    pub fn has_own_cases(self) -> bool {
+        matches!(self, Self::Turkic | Self::Greek | Self::Lithuanian)
+    }
+
     pub fn to_lower(self, text: &str) -> String {
         match self {
             Self::Turkic => text.replace('I', "ı").replace('İ', "i").to_lowercase(),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_lowercase(),
-            Self::Icu => text.to_lowercase(),
+            Self::Icu | Self::Greek => text.to_lowercase(),
+            Self::Lithuanian => languages::lithuanian_lower(text),
             _ => text.chars().map(|c| self.lower(c)).collect(),
         }
     }
@@ -64,6 +76,8 @@ impl Ctype {
             Self::Turkic => text.replace('i', "İ").to_uppercase(),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_uppercase(),
             Self::Icu => text.to_uppercase(),
+            Self::Greek => languages::greek_upper(text),
+            Self::Lithuanian => languages::lithuanian_upper(text),
             _ => text.chars().map(|c| self.upper(c)).collect(),
         }
     }

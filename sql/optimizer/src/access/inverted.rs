@@ -6,7 +6,7 @@ use catalog::index_method::TermClass;
 use catalog::{IndexDescriptor, IndexState};
 use datum::SqlType;
 use expr::BoundFunction;
-use expr::{Ctype, Expr};
+use expr::Expr;
 use plan::access::inverted::{Match, Search, serves};
 use plan::conditions::is_same;
 use plan::implies;
@@ -113,7 +113,7 @@ impl Finder<'_> {
         let is_list = matches!(condition, Expr::AnyAll { .. });
         let ty = if is_list { value.sql_type().element_type()? } else { value.sql_type().clone() };
         // Terms are in the order of their bytes, and trigrams fold the letter I as most languages do.
-        let is_collated = operator != "=" && (func.order.is_some() || func.ctype == Ctype::Turkic);
+        let is_collated = operator != "=" && (func.order.is_some() || func.ctype.has_own_cases());
         let fits = |key: &&IndexedKey<'_>| {
             serves(key.class, operator, key.expr.sql_type(), &ty) && key.is(operand)
         };

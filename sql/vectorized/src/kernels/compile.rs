@@ -8,7 +8,7 @@ use crate::arrays::arrow_type;
 use datum::datetime::MICROS_PER_DAY;
 use datum::{Datum, SqlType};
 use executor::stored_filter::Like;
-use expr::{BoolTest, BoundFunction, Comparison, Ctype, EvalContext, Expr};
+use expr::{BoolTest, BoundFunction, Comparison, EvalContext, Expr};
 use std::sync::OnceLock;
 
 /// A longer IN list is a hash set, which is searched row by row.
@@ -164,8 +164,8 @@ impl Compiler<'_> {
             }
             _ if !is_text => return None,
             ("length" | "char_length", []) => return Some(Kernel::Length(self.boxed(first)?)),
-            ("lower", []) if func.ctype != Ctype::Turkic => Edit::Lower,
-            ("upper", []) if func.ctype != Ctype::Turkic => Edit::Upper,
+            ("lower", []) if !func.ctype.has_own_cases() => Edit::Lower,
+            ("upper", []) if !func.ctype.has_own_cases() => Edit::Upper,
             ("left", [kept]) => Edit::Substring { skipped: 0, kept: count(kept)? },
             ("substr" | "substring", [start, kept]) => {
                 Edit::Substring { skipped: count(start)?.checked_sub(1)?, kept: count(kept)? }

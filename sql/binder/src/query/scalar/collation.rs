@@ -264,6 +264,9 @@ fn ctype_of(binder: &Binder<'_>, collation: &Collation, purpose: &str) -> Result
     let language = locale.collator.as_ref().map(datum::Collator::language);
     Ok(match (&locale.icu, locale.lc_ctype.as_deref()) {
         (Some(_), _) if matches!(language, Some("tr" | "az")) => Ctype::Turkic,
+        (Some(_), _) if binder.resolver.released.of_others => Ctype::Icu,
+        (Some(_), _) if language == Some("el") => Ctype::Greek,
+        (Some(_), _) if language == Some("lt") => Ctype::Lithuanian,
         (Some(_), _) => Ctype::Icu,
         (None, Some("C" | "POSIX")) => Ctype::Ascii,
         (None, _) => Ctype::Unicode,
