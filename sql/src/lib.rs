@@ -50,5 +50,5 @@ pub use sql_base::cpu::{release_worker, supervised};
 pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_error::{Notice, Severity, SqlError, SqlResult};
-pub use system_tables::KeyUsage;
+pub use system_tables::{KeyUsage, TlsInfo};
 pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

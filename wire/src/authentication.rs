@@ -23,6 +23,7 @@ impl Door {
         params: &mut ConnectParams,
         peer: Peer,
     ) -> Result<(), Failure> {
+        params.tls = channel.tls_info();
         let transport = peer.0.map_or(Transport::UnixSocket, |peer| Transport::Tcp {
             address: peer.ip(),
             is_tls: !channel.is_tcp_in_clear(),
@@ -38,6 +39,9 @@ impl Door {
             return Ok(());
         };
         params.needs_role = true;
+        if let Some(own) = params.tls.as_mut().filter(|_| login.certified.is_some()) {
+            own.client = channel.client_certificates().first().and_then(tls::description::identity);
+        }
         params.system_user = match &login.rule.method {
             Method::Reject => {
                 return Err(SqlError::internal("a rejected client was not refused").into());

@@ -122,6 +122,13 @@ impl Channel {
         stream.get_ref().1.peer_certificates().unwrap_or_default()
     }
 
+    /// Without the client's certificate, which is not verified yet.
+    pub fn tls_info(&self) -> Option<sql::TlsInfo> {
+        let Stream::Tls(stream, _) = &self.stream else { return None };
+        let (version, cipher, bits) = tls::description::negotiated(stream.get_ref().1)?;
+        Some(sql::TlsInfo { version: version.to_owned(), cipher, bits, client: None })
+    }
+
     /// What binds an authentication to this connection, if it has TLS with a certificate that allows it.
     pub fn end_point_hash(&self) -> Option<&[u8]> {
         match &self.stream {

@@ -19,7 +19,6 @@ const UNFILLED: &[&str] = &[
     "pg_amproc",
     "pg_stat_io",
     "pg_stat_slru",
-    "pg_stat_ssl",
     "pg_stat_sys_tables",
     "pg_stat_wal",
     "pg_statio_sys_tables",

@@ -26,6 +26,8 @@ pub(crate) fn rows_of(name: &str) -> Option<Rows> {
         | "pg_statio_user_indexes" => indexes,
         "pg_statio_all_sequences" | "pg_statio_user_sequences" => sequences,
         "pg_stat_gssapi" => gssapi,
+        "pg_stat_ssl" => ssl,
+        "pg_stat_user_functions" => functions,
         "pg_prepared_xacts" => prepared_transactions,
         "pg_stat_statements" => statements,
         "pg_stat_statements_info" => statements_info,
@@ -147,6 +149,47 @@ fn sequences(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) 
             .put("relname", &own.name)
             .zeros()
             .done()
+    });
+    rows.collect()
+}
+
+fn ssl(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = context
+        .sessions
+        .iter()
+        .filter(|session| context.rights.sees_activity_of(session.role))
+        .map(|session| {
+            let tls = context.tls.get(&session.pid);
+            let client = |at: usize| Some(&tls?.client.as_ref()?[at]);
+            let serial = client(1).and_then(|own| {
+                datum::text::parse(&datum::SqlType::Numeric.into(), own, &context.types).ok()
+            });
+            Row::new(table)
+                .put("pid", session.pid)
+                .put("ssl", tls.is_some())
+                .put("version", tls.map(|own| own.version.as_str()))
+                .put("cipher", tls.map(|own| own.cipher.as_str()))
+                .put("bits", tls.map(|own| own.bits))
+                .put("client_dn", client(0).cloned())
+                .put("client_serial", serial.unwrap_or(Datum::Null))
+                .put("issuer_dn", client(2).cloned())
+                .done()
+        });
+    rows.collect()
+}
+
+fn functions(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
+    let rows = catalog.routines_of(context.database).filter_map(|routine| {
+        let usage = context.function_usage.get(&routine.oid)?;
+        let milliseconds = |nanos: u64| (nanos / 1000) as f64 / 1000.0;
+        let row = Row::new(table)
+            .put("funcid", routine.oid)
+            .put("schemaname", catalog.schema_name(routine.schema))
+            .put("funcname", &routine.name)
+            .put("calls", usage.calls)
+            .put("total_time", milliseconds(usage.total_nanos))
+            .put("self_time", milliseconds(usage.own_nanos));
+        Some(row.done())
     });
     rows.collect()
 }

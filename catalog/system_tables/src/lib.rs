@@ -80,8 +80,8 @@ mod types;
 
 pub use constraints::constraint_row;
 pub use context::activity::{
-    DatabaseUsage, PreparedTransactionInfo, RelationUsage, SpanInfo, StatementInfo, StatementsInfo,
-    TimesInfo, UsageInfo,
+    DatabaseUsage, FunctionUsage, PreparedTransactionInfo, RelationUsage, SpanInfo, StatementInfo,
+    StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
 };
 pub use context::operations::{JobInfo, KeyUsage, RangeCheckInfo, VersionInfo};
 pub use context::sought::Sought;

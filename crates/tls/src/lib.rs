@@ -16,6 +16,7 @@
 mod authority;
 mod client;
 mod client_certificates;
+pub mod description;
 mod end_point;
 mod files;
 mod node_verifier;

@@ -347,6 +347,12 @@ const OWN: &[Spec] = &[
         Domain::Enum(&["error", "use_variable", "use_column"]),
         "Sets what a name means that is both a PL/pgSQL variable and a column.",
     ),
+    user(
+        "track_functions",
+        "none",
+        Domain::Enum(&["none", "pl", "all"]),
+        "Counts the calls of functions for pg_stat_user_functions.",
+    ),
     user("plpgsql.check_asserts", "on", Domain::Bool, "Checks ASSERT statements."),
     user(
         "default_text_search_config",

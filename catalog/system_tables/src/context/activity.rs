@@ -35,6 +35,33 @@ pub struct DatabaseUsage {
     pub reset_at: i64,
 }
 
+/// A row of pg_stat_user_functions.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct FunctionUsage {
+    pub calls: u64,
+    pub total_nanos: u64,
+    /// Without the time in other tracked functions.
+    pub own_nanos: u64,
+}
+
+impl FunctionUsage {
+    pub fn add(&mut self, other: Self) {
+        self.calls += other.calls;
+        self.total_nanos += other.total_nanos;
+        self.own_nanos += other.own_nanos;
+    }
+}
+
+/// The TLS of a session, for pg_stat_ssl.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct TlsInfo {
+    pub version: String,
+    pub cipher: String,
+    pub bits: i32,
+    /// The subject, the serial number and the issuer of the client's certificate, if its login has verified one.
+    pub client: Option<[String; 3]>,
+}
+
 /// A row of pg_stat_statements.
 #[derive(Clone, Debug, Default)]
 pub struct StatementInfo {

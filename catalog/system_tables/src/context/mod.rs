@@ -30,6 +30,9 @@ pub struct VirtualContext {
     pub printer: Option<Printer>,
     pub call_finder: Option<CallFinder>,
     pub view_inspector: Option<Inspector>,
+    /// By process id.
+    pub tls: HashMap<i32, activity::TlsInfo>,
+    pub function_usage: HashMap<Oid, activity::FunctionUsage>,
 
     /// The start of the transaction, in microseconds since 1970.
     pub now: i64,

@@ -34,9 +34,8 @@ impl Facts {
         sought: Option<Sought>,
     ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
-            "pg_locks" | "pg_stat_activity" | "pg_stat_database" | "pg_stat_gssapi" => {
-                Some(self.seen.locks.get(&self.server, &self.core).await?)
-            }
+            "pg_locks" | "pg_stat_activity" | "pg_stat_database" | "pg_stat_gssapi"
+            | "pg_stat_ssl" => Some(self.seen.locks.get(&self.server, &self.core).await?),
             _ => None,
         };
         if table.name == "pg_locks" && locks.is_some_and(|locks| !locks.knows_prepared()) {
@@ -113,6 +112,14 @@ impl Facts {
             | "pg_stat_user_indexes" => self.heard(self.server.usage_of_all().await),
             _ => UsageInfo::default(),
         };
+        let tls = match table.name {
+            "pg_stat_ssl" => self.heard(self.server.tls_of_all().await),
+            _ => HashMap::new(),
+        };
+        let function_usage = match table.name {
+            "pg_stat_user_functions" => self.heard(self.server.function_usage_of_all().await),
+            _ => HashMap::new(),
+        };
         let statements = match table.name {
             "pg_stat_statements" | "pg_stat_statements_info" => {
                 self.heard(self.server.statements_of_all().await)
@@ -152,6 +159,8 @@ impl Facts {
             key_usage,
             usage,
             statements,
+            tls,
+            function_usage,
             last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },
             started: self.server.started_at,
             conflicts,

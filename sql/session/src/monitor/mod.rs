@@ -6,11 +6,13 @@
 //! times.rs       sums and percentiles of durations
 //! samples.rs     a recent slow trace of each heavy statement
 //! databases.rs   pg_stat_database
+//! functions.rs   pg_stat_user_functions
 //! ```
 //!
 //! `statement/measure.rs` feeds it, and `server/peers.rs` sums it over the nodes.
 
 pub(crate) mod databases;
+mod functions;
 pub(crate) mod metrics;
 pub mod samples;
 pub mod statements;
@@ -33,6 +35,7 @@ pub struct Monitor {
     pub statements: Statements,
     pub samples: Samples,
     pub(crate) databases: Databases,
+    pub(crate) functions: functions::Functions,
 }
 
 impl Monitor {
@@ -43,6 +46,7 @@ impl Monitor {
             statements: Statements::new(now),
             samples: Samples::default(),
             databases: Databases::default(),
+            functions: functions::Functions::default(),
         }
     }
 }

@@ -158,6 +158,7 @@ impl Frame {
         };
         let is_read_only = routine.is_some_and(|own| own.volatility != Volatility::Volatile);
         Self {
+            routine: routine.map(|own| own.oid),
             is_read_only,
             collation: None,
             may_end_transaction,

@@ -13,6 +13,7 @@ mod loan;
 mod restricted;
 mod sql_body;
 mod statements;
+mod tracking;
 
 use crate::state::Session;
 use crate::state::calls::{Cache, Program, SqlBody, Variant};
@@ -56,12 +57,15 @@ impl Session {
         arguments.bytes(args.iter().map(own_bytes).sum())?;
         let mut body = Body::enter(self, Some(routine), origin)?;
         body.frame().collation = bound.collation;
-        match body.program(routine, Variant::Call(bound.clone()))? {
+        let tracking = body.start_tracking(routine);
+        let values = match body.program(routine, Variant::Call(bound.clone()))? {
             Program::Sql(program) => run_body(Box::pin(program.call(args, &mut body))).await,
             Program::Plpgsql(program) => {
                 run_body(Box::pin(plpgsql::call(&program, args, &mut body))).await
             }
-        }
+        }?;
+        body.count_call(tracking);
+        Ok(values)
     }
 
     async fn fire(
@@ -76,7 +80,9 @@ impl Session {
         body.become_trigger(&call)?;
         match body.program(routine, Variant::Trigger(call.relation, call.name.clone()))? {
             Program::Plpgsql(program) => {
+                let tracking = body.start_tracking(routine);
                 let row = run_body(Box::pin(plpgsql::fire(&program, call, &mut body))).await?;
+                body.count_call(tracking);
                 if row.is_some() {
                     body.check_trigger_row()?;
                 }

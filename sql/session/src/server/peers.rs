@@ -33,10 +33,12 @@ use serde::{Deserialize, Serialize};
 use sql_base::peer_messages::{decode, encode};
 use sql_error::{SqlError, SqlResult};
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use system_tables::{FunctionUsage, TlsInfo};
 use system_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -84,6 +86,10 @@ pub enum Question {
     },
     /// Answered as [`ClusterView::stored_bytes`](crate::ClusterView::stored_bytes) is.
     StoredBytes(Vec<(Oid, Span)>),
+    /// Answered by the [`TlsInfo`] of each session that has one, by process id.
+    Tls,
+    /// Answered by the [`FunctionUsage`] of each function, by OID.
+    FunctionUsage,
 }
 
 /// The nodes that did not answer, and why.
@@ -241,6 +247,8 @@ impl Server {
             }
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
             Question::TableLocks(question) => self.locks.answer(&question),
+            Question::Tls => encode(&self.tls()),
+            Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),
             Question::Statements => encode(&self.monitor.statements.report()),
             Question::ResetUsage(database) => {
@@ -257,6 +265,30 @@ impl Server {
         })
     }
 
+    fn tls(&self) -> HashMap<i32, TlsInfo> {
+        self.sessions().iter().filter_map(|core| Some((core.pid, core.tls.clone()?))).collect()
+    }
+
+    pub(crate) async fn tls_of_all(&self) -> (HashMap<i32, TlsInfo>, Unheard) {
+        let (reports, unheard) = self.ask_all::<HashMap<i32, TlsInfo>>(&Question::Tls).await;
+        (reports.into_iter().flatten().chain(self.tls()).collect(), unheard)
+    }
+
+    fn function_usage(&self) -> HashMap<Oid, FunctionUsage> {
+        self.monitor.functions.report(self.catalog.known().as_deref())
+    }
+
+    pub(crate) async fn function_usage_of_all(&self) -> (HashMap<Oid, FunctionUsage>, Unheard) {
+        let (reports, unheard) =
+            self.ask_all::<HashMap<Oid, FunctionUsage>>(&Question::FunctionUsage).await;
+        let mut all = self.function_usage();
+        reports
+            .into_iter()
+            .flatten()
+            .for_each(|(oid, usage)| all.entry(oid).or_default().add(usage));
+        (all, unheard)
+    }
+
     fn usage(&self) -> UsageInfo {
         UsageInfo {
             relations: self.shared.codes.usage.report(),
@@ -271,6 +303,7 @@ impl Server {
             .tables_of(database)
             .flat_map(|table| table.indexes.iter().map(|index| index.oid).chain([table.oid]));
         self.shared.codes.usage.reset(relations);
+        self.monitor.functions.reset(database, &catalog);
     }
 
     fn report(&self) -> Report {

@@ -40,6 +40,7 @@ pub struct SessionCore {
     pub login_role: u32,
     /// See [`ConnectParams::system_user`].
     pub(crate) system_user: Option<String>,
+    pub(crate) tls: Option<system_tables::TlsInfo>,
     pub database: String,
     pub database_oid: u32,
     pub peer: Option<SocketAddr>,
@@ -169,6 +170,7 @@ impl SessionCore {
             database: database.name.clone(),
             database_oid: database.oid,
             system_user: params.system_user.clone(),
+            tls: params.tls.clone(),
             peer: params.peer,
             is_client: params.is_client(),
             connected_at: now,
@@ -415,6 +417,7 @@ pub struct ConnectParams {
     pub is_for_replication: bool,
     /// The method and the identity that the client has proved. `None` under trust.
     pub system_user: Option<String>,
+    pub tls: Option<system_tables::TlsInfo>,
     /// Also while privileges are open, the user must be a role.
     pub needs_role: bool,
 }

@@ -24,6 +24,8 @@ pub(crate) struct Routines {
     pub call_stack: Vec<Arc<dyn Display + Send + Sync>>,
     pub cache: Cache,
     pub unnamed_cursors: u64,
+    /// The time of all calls that `track_functions` has counted.
+    pub tracked_nanos: u64,
     /// When the client's statement began, in microseconds since 1970.
     pub statement_timestamp: i64,
     /// What its nested statements were served with.
@@ -118,6 +120,8 @@ pub(crate) struct SqlBody {
 }
 
 pub(crate) struct Frame {
+    /// `None` for DO.
+    pub routine: Option<Oid>,
     pub is_read_only: bool,
     pub may_end_transaction: bool,
     pub collation: Option<Oid>,

@@ -122,7 +122,6 @@ pub(super) const OF_SESSIONS: &[Spec] = &[
     unused("trace_sort", "off", Bool, ONE_LOG),
     unused("track_cost_delay_timing", "off", Bool, FIXED_COUNTERS),
     unused("track_counts", "on", Bool, FIXED_COUNTERS),
-    unused("track_functions", "none", Enum(&["none", "pl", "all"]), FIXED_COUNTERS),
     unused("track_io_timing", "off", Bool, FIXED_COUNTERS),
     unused("track_wal_io_timing", "off", Bool, FIXED_COUNTERS),
     hint("update_process_title", "on", Bool),

@@ -78,6 +78,9 @@ pub struct Effective {
     pub max_staleness: Option<Duration>,
     pub causal_timeout: Duration,
     pub handoff_copies: usize,
+    /// By `track_functions`.
+    pub tracks_plpgsql: bool,
+    pub tracks_sql: bool,
     /// The setting's text, part of plan-cache keys.
     pub search_path: Arc<str>,
     /// The schemas it names, `$user` resolved.
@@ -187,6 +190,8 @@ impl Settings {
                 max_staleness: None,
                 causal_timeout: Duration::ZERO,
                 handoff_copies: 1,
+                tracks_plpgsql: false,
+                tracks_sql: false,
                 search_path: "".into(),
                 schemas: Arc::from([]),
                 statement_timeout: None,
@@ -608,6 +613,8 @@ impl Settings {
             handoff_copies: position("handoff_copies")
                 .and_then(|at| text(at).parse().ok())
                 .unwrap_or(1),
+            tracks_plpgsql: position("track_functions").is_some_and(|at| text(at) != "none"),
+            tracks_sql: position("track_functions").is_some_and(|at| text(at) == "all"),
             search_path: self.get(at::SEARCH_PATH).clone(),
             schemas: domain::search_path(text(at::SEARCH_PATH), &identity.user).into(),
             statement_timeout: timeout(at::STATEMENT_TIMEOUT),
