@@ -98,7 +98,7 @@ def new_shanghai(binary: Path, nodes: int, settings: list[str], first_port: int 
     with TemporaryDirectory() as data, ExitStack() as stack:
         started = []
         for node in range(nodes):
-            command = [str(binary.resolve()), "start", f"--data-dir={data}/{node}", "--log=warn"]
+            command = [str(binary.resolve()), "start", f"--data-dir={data}/{node}"]
             command += [f"--sql-addr={sql[node]}", f"--http-addr={http[node]}", f"--rpc-addr={rpc[node]}"]
             command += [f"--set={setting}" for setting in ["privileges=enforced", *settings]]
             if nodes > 1:
