@@ -452,6 +452,7 @@ impl Catalog {
             version: table.version,
             options: Default::default(),
             triggers: Vec::new(),
+            defaults: Vec::new(),
         }))
     }
 

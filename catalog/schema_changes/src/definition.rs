@@ -216,6 +216,9 @@ pub struct SequenceOptions {
     pub max: Option<i64>,
     pub cache: Option<i64>,
     pub cycle: Option<bool>,
+    /// NO MINVALUE and NO MAXVALUE in ALTER SEQUENCE.
+    pub resets_min: bool,
+    pub resets_max: bool,
 }
 
 #[derive(Clone, Debug)]

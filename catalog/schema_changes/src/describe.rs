@@ -77,6 +77,14 @@ pub(crate) fn describe(change: &CatalogChange, object: Object) -> String {
         Object::Column(oid, id) => {
             format!("column {} of table {}", column(oid, id), table(oid))
         }
+        Object::Default(oid, id) if let Some(view) = change.catalog.view(oid) => {
+            let name = view.columns.get(usize::from(id.0) - 1).map_or("", |own| &own.name);
+            format!(
+                "default value for column {} of {}",
+                quote_identifier(name),
+                describe(change, Object::Relation(oid))
+            )
+        }
         Object::Default(oid, id) => {
             format!("default value for column {} of table {}", column(oid, id), table(oid))
         }

@@ -145,8 +145,10 @@ fn apply_options(
         sequence.increment = increment;
     }
     let ascending = sequence.increment > 0;
-    if is_new {
+    if is_new || options.resets_min {
         sequence.min = if ascending { 1 } else { type_min };
+    }
+    if is_new || options.resets_max {
         sequence.max = if ascending { type_max } else { -1 };
     }
     if let Some(min) = options.min {

@@ -1,6 +1,7 @@
 //! Views.
 
 use crate::{CatalogChange, NewView, grant, types};
+use catalog::{BoundSql, ColumnId};
 use catalog::{Oid, Relation, Result, Securable, ViewDescriptor};
 use sql_error::SqlError;
 use syntax::schema::ViewOptions;
@@ -32,6 +33,7 @@ pub fn create_view(change: &mut CatalogChange, new: NewView) -> Result<Oid> {
         version: 0,
         options: new.options,
         triggers: Vec::new(),
+        defaults: Vec::new(),
     };
     match &existing {
         None => {
@@ -43,6 +45,7 @@ pub fn create_view(change: &mut CatalogChange, new: NewView) -> Result<Oid> {
             view.oid = old.oid;
             view.owner = old.owner;
             view.triggers.clone_from(&old.triggers);
+            view.defaults.clone_from(&old.defaults);
             view.version = old.version + 1;
         }
     }
@@ -52,6 +55,26 @@ pub fn create_view(change: &mut CatalogChange, new: NewView) -> Result<Oid> {
         grant::apply_default_acl(change, Securable::Relation(oid), new.schema);
     }
     Ok(oid)
+}
+
+/// SET DEFAULT or DROP DEFAULT.
+///
+/// # Errors
+/// 55000 during an upgrade.
+pub fn set_view_default(
+    change: &mut CatalogChange,
+    oid: Oid,
+    column: ColumnId,
+    default: Option<&BoundSql>,
+) -> Result<()> {
+    if default.is_some() {
+        change.require_upgraded("defaults of views")?;
+    }
+    let mut view = change.edit_view(oid)?;
+    view.defaults.retain(|(own, _)| *own != column);
+    view.defaults.extend(default.map(|sql| (column, sql.clone())));
+    change.put_view(view);
+    Ok(())
 }
 
 /// ALTER VIEW ... SET and RESET.

@@ -164,14 +164,20 @@ impl ViewDescriptor {
 
     pub fn definitions(&self) -> Vec<(Place, Definition<'_>)> {
         // On a view, only statement triggers have conditions.
-        conditions(&self.triggers, Context::Row(None))
-            .chain([(Place::Query, self.query())])
-            .collect()
+        let conditions = conditions(&self.triggers, Context::Row(None));
+        let defaults = self.defaults.iter().filter_map(|(id, sql)| {
+            let context = Context::Default(&self.columns.get(usize::from(id.0) - 1)?.ty);
+            Some((Place::Default(*id), Definition { sql, context }))
+        });
+        conditions.chain(defaults).chain([(Place::Query, self.query())]).collect()
     }
 
     pub fn definition_mut(&mut self, place: Place) -> Option<&mut BoundSql> {
         match place {
             Place::When(oid) => self.triggers.iter_mut().find(|own| own.oid == oid)?.when.as_mut(),
+            Place::Default(id) => {
+                Some(&mut self.defaults.iter_mut().find(|(own, _)| *own == id)?.1)
+            }
             _ => Some(&mut self.definition),
         }
     }

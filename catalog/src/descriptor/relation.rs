@@ -53,7 +53,7 @@ impl SequenceDescriptor {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViewDescriptor {
     pub oid: Oid,
     pub database: Oid,
@@ -72,6 +72,16 @@ pub struct ViewDescriptor {
     /// In the order of their names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<TriggerDescriptor>,
+    /// By the position of the column, from one. From format 9.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defaults: Vec<(crate::ColumnId, BoundSql)>,
+}
+
+impl ViewDescriptor {
+    /// Of the column at this position, from zero.
+    pub fn default_at(&self, at: usize) -> Option<&BoundSql> {
+        Some(&self.defaults.iter().find(|(id, _)| usize::from(id.0) == at + 1)?.1)
+    }
 }
 
 /// What makes a table a materialized view. The fields are those of a view.

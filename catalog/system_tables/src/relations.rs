@@ -291,6 +291,7 @@ fn pg_attribute(
                 for (at, column) in view.columns.iter().enumerate() {
                     rows.push(
                         Attribute {
+                            has_default: view.default_at(at).is_some(),
                             collation: column.collation,
                             ..Attribute::plain(oid, &column.name, at + 1, &column.ty)
                         }
@@ -351,24 +352,31 @@ fn pg_attrdef(
     catalog: &Catalog,
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
-    let mut rows = Vec::new();
-    for stored in context.tables(catalog) {
-        for column in &stored.columns {
-            let sql = match (&column.default, &column.generated) {
-                (Some(sql), _) => sql,
-                (None, Some(generated)) => &generated.sql,
-                (None, None) => continue,
-            };
-            let definition = Definition { sql, context: Context::Default(&column.ty) };
-            let row = Row::new(table)
-                .put("oid", default_oid(stored.oid, column.id))
-                .put("adrelid", stored.oid)
-                .put("adnum", column.id.0 as i16)
-                .put("adbin", deparse::typed_default(catalog, context.database, definition));
-            rows.push(row.done());
-        }
-    }
-    rows
+    let of_tables = context.tables(catalog).flat_map(|stored| {
+        stored.columns.iter().filter_map(|own| {
+            Some((
+                stored.oid,
+                own.id,
+                &own.ty,
+                own.default.as_ref().or(own.generated.as_ref().map(|it| &it.sql))?,
+            ))
+        })
+    });
+    let of_views = context.views(catalog).flat_map(|view| {
+        view.defaults.iter().filter_map(|(id, sql)| {
+            Some((view.oid, *id, &view.columns.get(usize::from(id.0) - 1)?.ty, sql))
+        })
+    });
+    let rows = of_tables.chain(of_views).map(|(relation, column, ty, sql)| {
+        let definition = Definition { sql, context: Context::Default(ty) };
+        Row::new(table)
+            .put("oid", default_oid(relation, column))
+            .put("adrelid", relation)
+            .put("adnum", column.0 as i16)
+            .put("adbin", deparse::typed_default(catalog, context.database, definition))
+            .done()
+    });
+    rows.collect()
 }
 
 fn pg_index(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {

@@ -68,6 +68,9 @@ pub(super) fn remove(change: &mut CatalogChange, object: Object) -> Result<()> {
             }
         }
         Object::Column(table, column) => remove_column(change, table, column)?,
+        Object::Default(view, column) if change.catalog.view(view).is_some() => {
+            crate::view::set_view_default(change, view, column, None)?
+        }
         Object::Default(table, column) => {
             if change.catalog.table(table).is_some() {
                 let mut table = change.edit_table(table)?;

@@ -162,6 +162,8 @@ impl Copier<'_> {
             Object::Constraint(holder, oid) => self.dependent_constraint(table(holder)?, oid),
             Object::Policy(holder, oid) => self.dependent_policy(table(holder)?, oid),
             Object::Trigger(holder, oid) => self.dependent_trigger(holder, oid),
+            // It comes with its view.
+            Object::Default(holder, _) if source.view(holder).is_some() => Ok(()),
             Object::Default(holder, column) => self.dependent_default(table(holder)?, column),
             // It comes with its table.
             Object::Statistics(holder, _) if self.copies.contains_key(&holder) => Ok(()),

@@ -24,7 +24,8 @@ pub fn add_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Res
     let computed = new.auto.is_some()
         || new.generated.is_some()
         || (new.default.is_some() && new.missing.is_none())
-        || has_domain_rules(change, &new.ty);
+        || has_domain_rules(change, &new.ty)
+        || has_shared_identity(change, table, &new.name);
     types::refuse_if_indexed_whole(change, table)?;
     types::refuse_if_hashed_whole(change, table)?;
     let not_null = new.not_null;
@@ -51,12 +52,20 @@ fn add_column_to_covered(change: &mut CatalogChange, table: Oid, mut new: NewCol
     // Partitions share the sequence of a SERIAL column.
     let added = find(&*change.table(table)?, &new.name)?.clone();
     (new.default, new.not_null) = (added.default, added.not_null);
-    if is_identity && change.catalog.table_tree(table).len() > 1 {
+    let is_shared = change.is_version_18() && change.table(table)?.is_partitioned();
+    if is_identity && !is_shared && change.catalog.table_tree(table).len() > 1 {
         let message = "cannot recursively add identity column to table that has child tables";
         return Err(SqlError::new("42P16", message));
     }
     partition::in_partitions(change, table, |change, own| add_column(change, own, new.clone()))?;
     inheritance::add_column_to_children(change, table, &new)
+}
+
+fn has_shared_identity(change: &CatalogChange, partition: Oid, column: &str) -> bool {
+    change
+        .catalog
+        .ancestors(partition)
+        .any(|own| find(own, column).is_ok_and(|own| own.identity.is_some()))
 }
 
 /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.

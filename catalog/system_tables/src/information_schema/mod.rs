@@ -179,6 +179,9 @@ fn column_row(
     let of_table = catalog
         .schema_oid(context.database, column.schema)
         .and_then(|own| catalog.relation(own, column.relation));
+    let of_view = of_table
+        .as_ref()
+        .and_then(|own| catalog.view(own.oid())?.default_at(column.position as usize - 1));
     let of_table = of_table.and_then(|own| catalog.table(own.oid())).map(|own| &**own);
     let identity = stored.and_then(|c| c.identity);
     let sequence = identity.and_then(|i| catalog.sequence(i.sequence));
@@ -192,7 +195,7 @@ fn column_row(
         .put("table_name", column.relation)
         .put("column_name", column.name)
         .put("ordinal_position", column.position)
-        .put("column_default", stored.and_then(|c| c.default.as_ref()).map(text))
+        .put("column_default", stored.and_then(|c| c.default.as_ref()).or(of_view).map(text))
         .put("is_nullable", yes_no(!is_not_null));
     with_collation(row, catalog, database, column.collation)
         .put("dtd_identifier", column.position.to_string())

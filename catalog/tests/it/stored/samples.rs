@@ -90,6 +90,7 @@ pub fn view() -> ViewDescriptor {
         dependencies: vec![Dependency { relation: 20_005, columns: vec![ColumnId(300)] }],
         version: 3,
         options: Default::default(),
+        defaults: Vec::new(),
         triggers: Vec::new(),
     }
 }

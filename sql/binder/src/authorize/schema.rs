@@ -265,7 +265,9 @@ impl Authorizer<'_> {
         match action {
             AlterRelation::Rename(_) => self.create_in(self.schema_of(relation)),
             AlterRelation::RenameColumn { .. } => self.own_descendants(relation),
-            AlterRelation::ViewOptions(_) | AlterRelation::IndexOptions(_) => Ok(()),
+            AlterRelation::ViewOptions(_)
+            | AlterRelation::ViewDefault(..)
+            | AlterRelation::IndexOptions(_) => Ok(()),
             AlterRelation::SetSchema(schema) => self.create_in(*schema),
             AlterRelation::Owner(role) => self.give_away(relation, *role),
         }

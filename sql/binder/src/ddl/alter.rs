@@ -98,6 +98,12 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
             return Err(SqlError::unsupported("this ALTER TABLE of a materialized view"));
         }
         Some(Relation::Table(table)) => table.clone(),
+        Some(Relation::View(view))
+            if let [AlterTableAction::SetDefault { column, default }] = &stmt.actions[..] =>
+        {
+            let action = view_default(binder, view.oid, column, default.as_ref())?;
+            return Ok(ddl(DdlPlan::AlterRelation { relation: view.oid, action }, "ALTER TABLE"));
+        }
         Some(Relation::View(view)) => {
             let [AlterTableAction::Owner(role)] = stmt.actions.as_slice() else {
                 return Err(SqlError::unsupported("this ALTER TABLE of a view"));
@@ -397,6 +403,16 @@ pub(super) fn alter_object(
         AlterObjectAction::Options(changes) => {
             AlterRelation::ViewOptions(view_options(binder, relation, changes)?)
         }
+        AlterObjectAction::SetDefault { column, default } => {
+            view_default(binder, relation, column, default.as_ref())?
+        }
+        // An edit that changes nothing, so that the privileges and locks are those of any other.
+        AlterObjectAction::Nothing if kind == ObjectKind::Index => {
+            AlterRelation::IndexOptions(Vec::new())
+        }
+        AlterObjectAction::Nothing => AlterRelation::Owner(
+            binder.context.catalog.owner(catalog::Securable::Relation(relation)),
+        ),
         AlterObjectAction::SetSchema(schema) => {
             AlterRelation::SetSchema(binder.schema(&schema.name, schema.pos)?)
         }
@@ -416,7 +432,9 @@ pub(super) fn alter_schema(
         AlterObjectAction::Owner(role) => AlterSchema::Owner(resolve_role(binder, role)?),
         AlterObjectAction::RenameColumn { .. }
         | AlterObjectAction::SetSchema(_)
-        | AlterObjectAction::Options(_) => {
+        | AlterObjectAction::Options(_)
+        | AlterObjectAction::SetDefault { .. }
+        | AlterObjectAction::Nothing => {
             return Err(SqlError::unsupported("this ALTER SCHEMA"));
         }
     };
@@ -471,6 +489,22 @@ fn database_option(
     })
 }
 
+fn view_default(
+    binder: &mut Binder<'_>,
+    view: catalog::Oid,
+    column: &Ident,
+    default: Option<&syntax::ast::StoredText>,
+) -> Result<AlterRelation> {
+    let view =
+        binder.context.catalog.view(view).ok_or_else(|| SqlError::internal("the view is gone"))?;
+    let found = (1..).zip(&view.columns).find(|(_, own)| own.name == column.name);
+    let (id, own) = found.ok_or_else(|| SqlError::no_column(&column.name, &view.name))?;
+    let sql = default
+        .map(|text| super::table::column_default(binder, text, &own.name, &own.ty))
+        .transpose()?;
+    Ok(AlterRelation::ViewDefault(catalog::ColumnId(id), sql.flatten()))
+}
+
 pub(super) fn alter_sequence(
     binder: &mut Binder<'_>,
     name: &ObjectName,
@@ -502,9 +536,9 @@ fn sequence_change(binder: &mut Binder<'_>, options: &[SequenceOption]) -> Resul
             SequenceOption::Start(n) => change.options.start = Some(*n),
             SequenceOption::Increment(n) => change.options.increment = Some(*n),
             SequenceOption::Min(Some(n)) => change.options.min = Some(*n),
-            SequenceOption::Min(None) => change.no_min = true,
+            SequenceOption::Min(None) => change.options.resets_min = true,
             SequenceOption::Max(Some(n)) => change.options.max = Some(*n),
-            SequenceOption::Max(None) => change.no_max = true,
+            SequenceOption::Max(None) => change.options.resets_max = true,
             SequenceOption::Cache(n) => change.options.cache = Some(*n),
             SequenceOption::Cycle(on) => change.options.cycle = Some(*on),
             SequenceOption::OwnedBy(None) => change.owned_by = Some(None),

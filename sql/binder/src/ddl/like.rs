@@ -1,32 +1,51 @@
 //! LIKE in CREATE TABLE.
 
+use crate::query::write::instead::view_as_table;
 use crate::state::Binder;
+use crate::types::find_type;
+use catalog::types::TypeKind;
 use catalog::{ConstraintKind, IndexDescriptor, Relation, TableDescriptor};
+use catalog::{Privileges, Securable, ViewDescriptor};
 use schema_changes::{
     AutoIncrement, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint,
     NewTable, SequenceOptions,
 };
 use sql_error::SqlError;
+use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::ObjectName;
 
-pub(super) fn like_source(
-    binder: &Binder<'_>,
-    name: &ObjectName,
-) -> Result<std::sync::Arc<TableDescriptor>> {
-    match binder.relation(name)? {
-        Relation::Table(table) => {
-            let source = catalog::Securable::Relation(table.oid);
-            binder.context.rights.require(
-                catalog::Privileges::SELECT,
-                source,
-                binder.context.catalog,
-            )?;
-            Ok(table.clone())
-        }
-        _ => Err(SqlError::unsupported("LIKE of something that is not a table")
-            .at(binder.at(name.pos()))),
+/// A view or a composite type is a table with only its columns.
+pub(super) fn like_source(binder: &Binder<'_>, name: &ObjectName) -> Result<Arc<TableDescriptor>> {
+    let (catalog, rights) = (binder.context.catalog, binder.context.rights);
+    if binder.find_relation(name)?.is_none()
+        && let Some(ty) = find_type(binder, name)?.and_then(|own| catalog.defined_type(own.oid()))
+        && matches!(ty.kind, TypeKind::Composite(_))
+    {
+        rights.require(Privileges::USAGE, Securable::Type(ty.oid), catalog)?;
+        let view = ViewDescriptor {
+            oid: ty.oid,
+            columns: ty.attributes().to_vec(),
+            ..ViewDescriptor::default()
+        };
+        return Ok(Arc::new(view_as_table(&view)));
     }
+    let relation = binder.relation(name)?;
+    let source = match &relation {
+        Relation::Table(table) => Arc::clone(table),
+        Relation::View(view) => Arc::new(view_as_table(view)),
+        Relation::Virtual(_) => {
+            return Err(
+                SqlError::unsupported("LIKE of a system relation").at(binder.at(name.pos()))
+            );
+        }
+        Relation::Index(..) | Relation::Sequence(_) => {
+            let message = format!("relation \"{}\" is invalid in LIKE clause", relation.name());
+            return Err(binder.error(sql_error::sqlstate::WRONG_OBJECT_TYPE, message, name.pos()));
+        }
+    };
+    rights.require(Privileges::SELECT, Securable::Relation(source.oid), catalog)?;
+    Ok(source)
 }
 
 pub(super) fn copy_like(
@@ -62,13 +81,13 @@ pub(super) fn copy_like(
         }
         if let (true, Some(identity)) = (has("identity"), &column.identity) {
             let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
-                name: None,
                 start: Some(sequence.start),
                 increment: Some(sequence.increment),
                 min: Some(sequence.min),
                 max: Some(sequence.max),
                 cache: Some(sequence.cache),
                 cycle: Some(sequence.cycle),
+                ..SequenceOptions::default()
             });
             let options = options.unwrap_or_default();
             copy.auto = Some(AutoIncrement::Identity { always: identity.always, options });

@@ -269,6 +269,14 @@ pub(super) fn new_column(
             }
         }
     }
+    let sources = [column.default.is_some(), column.auto.is_some(), column.generated.is_some()];
+    if sources.into_iter().filter(|is_given| *is_given).count() > 1 {
+        let message = format!(
+            "more than one of default, identity and generation expression specified for column \"{}\" of table \"{table}\"",
+            column.name
+        );
+        return Err(binder.error("42601", message, clause.name.pos));
+    }
     Ok((column, constraints))
 }
 

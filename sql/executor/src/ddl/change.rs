@@ -206,6 +206,9 @@ pub(super) fn apply(
             AlterRelation::ViewOptions(options) => {
                 view::set_view_options(change, *relation, *options)?
             }
+            AlterRelation::ViewDefault(column, default) => {
+                view::set_view_default(change, *relation, *column, default.as_ref())?
+            }
             AlterRelation::IndexOptions(options) => {
                 table::set_index_options(change, *relation, options)?
             }
@@ -421,9 +424,6 @@ fn alter_sequence(
     change: &mut CatalogChange,
     more: &mut More,
 ) -> SqlResult<()> {
-    if alter.no_min || alter.no_max {
-        return Err(SqlError::unsupported("ALTER SEQUENCE ... NO MINVALUE/NO MAXVALUE"));
-    }
     sequence::alter_sequence(change, sequence, alter.ty.clone(), &alter.options)?;
     match &alter.owned_by {
         None => {}

@@ -308,6 +308,7 @@ impl DdlPlan {
                 action,
                 AlterRelation::Owner(_)
                     | AlterRelation::ViewOptions(_)
+                    | AlterRelation::ViewDefault(..)
                     | AlterRelation::IndexOptions(_)
             ),
             Self::AlterSchema { action, .. } => matches!(action, AlterSchema::Rename(_)),
@@ -351,6 +352,8 @@ pub enum AlterRelation {
     },
     SetSchema(Oid),
     ViewOptions(syntax::schema::ViewOptions),
+    /// `None`: DROP DEFAULT.
+    ViewDefault(catalog::ColumnId, Option<BoundSql>),
     /// `None` resets an option.
     IndexOptions(Vec<(String, Option<String>)>),
     Owner(Oid),
@@ -501,8 +504,6 @@ pub enum NewConstraint {
 pub struct AlterSequence {
     pub ty: Option<SqlType>,
     pub options: SequenceOptions,
-    pub no_min: bool,
-    pub no_max: bool,
     /// `Some(None)`: OWNED BY NONE; else table and column.
     pub owned_by: Option<Option<(Oid, String)>>,
     /// `Some(None)`: at its start value.

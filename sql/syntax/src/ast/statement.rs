@@ -307,10 +307,20 @@ pub enum AlterDatabaseAction {
 #[derive(Clone, Debug)]
 pub enum AlterObjectAction {
     Rename(Ident),
-    RenameColumn { from: Ident, to: Ident },
+    RenameColumn {
+        from: Ident,
+        to: Ident,
+    },
     SetSchema(Ident),
     Options(Vec<(String, Option<String>)>),
     Owner(RoleSpec),
+    /// Of a view. `None`: DROP DEFAULT.
+    SetDefault {
+        column: Ident,
+        default: Option<super::StoredText>,
+    },
+    /// Accepted without effect.
+    Nothing,
 }
 
 #[derive(Clone, Debug)]

@@ -342,12 +342,41 @@ impl Parser<'_> {
             ObjectKind::Index if self.accept_words(&["attach", "partition"]) => {
                 Ok(Stmt::AttachIndex { parent: name, index: self.object_name()? })
             }
+            ObjectKind::View if self.at_word("alter") => match self.alter_table_action()? {
+                AlterTableAction::SetDefault { column, default } => Ok(Stmt::AlterObject {
+                    kind,
+                    name,
+                    if_exists,
+                    action: AlterObjectAction::SetDefault { column, default },
+                }),
+                _ => self.unsupported("this form of ALTER VIEW"),
+            },
+            ObjectKind::Index | ObjectKind::MaterializedView
+                if self.storage_action()? || self.key_statistics()? =>
+            {
+                Ok(Stmt::AlterObject { kind, name, if_exists, action: AlterObjectAction::Nothing })
+            }
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
             ObjectKind::MaterializedView => {
                 self.unsupported("this form of ALTER MATERIALIZED VIEW")
             }
             _ => self.unsupported("this form of ALTER VIEW"),
         }
+    }
+
+    /// `ALTER COLUMN key SET STATISTICS target`, if it comes next.
+    fn key_statistics(&mut self) -> Result<bool> {
+        let key = 1 + usize::from(self.word_at(1, "column"));
+        if !(self.at_word("alter")
+            && self.word_at(key + 1, "set")
+            && self.word_at(key + 2, "statistics"))
+        {
+            return Ok(false);
+        }
+        (0..key + 3).for_each(|_| _ = self.advance());
+        self.integer()?;
+        self.ignore("SET STATISTICS", SAME_STATISTICS);
+        Ok(true)
     }
 
     /// SPLIT AT VALUES (...), (...), SPLIT APART, UNSPLIT AT VALUES and UNSPLIT ALL: no PostgreSQL has them.
@@ -385,8 +414,16 @@ impl Parser<'_> {
             let action = AlterObjectAction::Owner(self.role_spec()?);
             return Ok(Stmt::AlterObject { kind: ObjectKind::Sequence, name, if_exists, action });
         }
-        self.refuse(&["set", "logged"], "ALTER SEQUENCE ... SET LOGGED")?;
-        self.refuse(&["set", "unlogged"], "ALTER SEQUENCE ... SET UNLOGGED")?;
+        if self.at_words(&["set", "logged"]) || self.at_words(&["set", "unlogged"]) {
+            self.advance();
+            _ = self.accept_word("logged") || self.unlogged();
+            return Ok(Stmt::AlterObject {
+                kind: ObjectKind::Sequence,
+                name,
+                if_exists,
+                action: AlterObjectAction::Nothing,
+            });
+        }
         let options = self.sequence_options()?;
         Ok(Stmt::AlterSequence { name, if_exists, options })
     }

@@ -6,6 +6,7 @@ use crate::ast::{
     CreateTableStmt, Expr, Ident, IndexElement, ObjectName, OptionValue, SequenceOption, Stmt,
     StoredText, TableElement, TableRef,
 };
+use crate::ast::{CteBody, CteDef, FromItem, Query, Select, SelectItem, SetExpr, With};
 use crate::error::Result;
 use crate::lexer::Tok;
 use crate::schema::{CheckOption, OnCommit, TEMPORARY_ALIAS, names_temporary_schema};
@@ -37,7 +38,7 @@ impl Parser<'_> {
         let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
         match word.as_str() {
             "table" => self.create_table(temporary, unlogged),
-            "view" => self.create_view(or_replace, temporary),
+            "view" | "recursive" => self.create_view(or_replace, temporary),
             "sequence" => self.create_sequence(temporary),
             "unique" | "index" => self.create_index(),
             "database" => self.create_database(),
@@ -45,7 +46,7 @@ impl Parser<'_> {
             "user" if self.at_user_mapping() => self.unsupported("CREATE USER MAPPING"),
             "role" | "user" | "group" => self.create_role(),
             "access" => self.unsupported("CREATE ACCESS METHOD"),
-            "recursive" => self.unsupported("CREATE RECURSIVE VIEW"),
+
             "materialized" => self.create_materialized_view(),
             "function" | "procedure" => self.create_routine(or_replace),
             "trigger" | "constraint" => self.create_trigger(or_replace),
@@ -325,15 +326,19 @@ impl Parser<'_> {
     // ---- views, sequences, indexes ----
 
     fn create_view(&mut self, or_replace: bool, temporary: bool) -> Result<Stmt> {
+        let is_recursive = self.accept_word("recursive");
         self.expect_word("view")?;
         let name = self.new_relation_name(temporary)?;
-        let columns = self.optional_name_list()?;
+        let columns = if is_recursive { self.name_list()? } else { self.optional_name_list()? };
         let mut options =
             if self.accept_word("with") { self.view_parameters()? } else { Default::default() };
         self.expect_word("as")?;
         let (start, pos) = (self.at, self.pos());
-        let query = Box::new(self.query()?);
-        let definition = (self.text_since(start).to_string(), pos);
+        let mut query = Box::new(self.query()?);
+        let mut definition = (self.text_since(start).to_string(), pos);
+        if is_recursive {
+            (query, definition.0) = recursive_query(&name, &columns, query, &definition.0);
+        }
         if self.accept_word("with") {
             let is_local = self.accept_one_of(&["cascaded", "local"]) == Some(1);
             self.expect_words(&["check", "option"])?;
@@ -526,4 +531,52 @@ impl Parser<'_> {
         }
         Ok(Stmt::CreateSchema { name, authorization, if_not_exists, elements })
     }
+}
+
+/// `WITH RECURSIVE view (columns) AS (query) SELECT * FROM view`, and its text.
+fn recursive_query(
+    view: &ObjectName,
+    columns: &[Ident],
+    query: Box<Query>,
+    text: &str,
+) -> (Box<Query>, String) {
+    let (name, pos) = (Ident { name: view.name().to_owned(), pos: view.pos() }, view.pos());
+    let quoted = |own: &Ident| format!("\"{}\"", own.name.replace('"', "\"\""));
+    let (own, list) = (quoted(&name), Vec::from_iter(columns.iter().map(quoted)).join(", "));
+    let from = FromItem::Table {
+        name: ObjectName { parts: vec![name.clone()] },
+        alias: None,
+        sample: None,
+        only: false,
+    };
+    let select = Select {
+        distinct: None,
+        items: vec![SelectItem::Star { qualifier: Vec::new(), pos }],
+        into: None,
+        from: vec![from],
+        filter: None,
+        group: Vec::new(),
+        group_distinct: false,
+        having: None,
+        windows: Vec::new(),
+        pos,
+    };
+    let cte = CteDef {
+        name,
+        columns: columns.to_vec(),
+        materialized: None,
+        body: CteBody::Query(query),
+        search: None,
+        cycle: None,
+    };
+    let whole = Query {
+        with: Some(With { recursive: true, ctes: vec![cte] }),
+        body: SetExpr::Select(Box::new(select)),
+        order: Vec::new(),
+        limit: None,
+        offset: None,
+        with_ties: false,
+        locking: Vec::new(),
+    };
+    (Box::new(whole), format!("WITH RECURSIVE {own} ({list}) AS ({text}) SELECT * FROM {own}"))
 }

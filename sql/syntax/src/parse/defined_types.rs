@@ -128,6 +128,17 @@ impl Parser<'_> {
     fn domain_action(&mut self) -> Result<AlterTypeAction> {
         Ok(AlterTypeAction::Plain(if self.accept_words(&["set", "default"]) {
             return self.stored(Self::expr).map(AlterTypeAction::SetDefault);
+        } else if self.accept_words(&["add", "not", "null"]) {
+            TypeEdit::SetNotNull(true)
+        } else if self.at_words(&["add", "constraint"]) && self.word_at(3, "not") {
+            self.expect_words(&["add", "constraint"])?;
+            let name = self.name()?;
+            self.expect_words(&["not", "null"])?;
+            self.ignore(
+                format_args!("the name \"{}\"", name.name),
+                "the NOT NULL of a domain is named after the domain",
+            );
+            TypeEdit::SetNotNull(true)
         } else if self.accept_word("add") {
             return self
                 .table_constraint()?

@@ -7,6 +7,22 @@ use crate::lexer::Tok;
 use crate::options::ObjectKind;
 use sql_error::{SqlError, sqlstate};
 
+/// Each with the names of the objects that are built in.
+const ABSENT_KINDS: [(&str, &[&str]); 9] = [
+    (
+        "DROP ACCESS METHOD",
+        &["heap", "btree", "hash", "gist", "gin", "spgist", "brin", "hnsw", "ivfflat"],
+    ),
+    ("DROP CONVERSION", &[]),
+    ("DROP FOREIGN DATA WRAPPER", &[]),
+    ("DROP FOREIGN TABLE", &[]),
+    ("DROP LANGUAGE", &["c", "internal", "plpgsql", "sql"]),
+    ("DROP RULE", &["_RETURN"]),
+    ("DROP SERVER", &[]),
+    ("DROP TEXT SEARCH PARSER", &["default"]),
+    ("DROP TEXT SEARCH TEMPLATE", &["simple", "snowball", "unaccent"]),
+];
+
 impl Parser<'_> {
     pub(super) fn drop(&mut self) -> Result<Stmt> {
         self.expect_word("drop")?;
@@ -91,43 +107,36 @@ impl Parser<'_> {
         Ok(Stmt::Drop { kind, names, if_exists, cascade, concurrently })
     }
 
+    /// No object of these kinds can be created, and scripts that clean up name them.
     fn drop_other(&mut self) -> Result<Stmt> {
-        // No object of these kinds can exist, and scripts that clean up name them.
-        let absent: [(&[&str], &str); 4] = [
-            (&["rule"], "DROP RULE"),
-            (&["server"], "DROP SERVER"),
-            (&["foreign", "table"], "DROP FOREIGN TABLE"),
-            (&["foreign", "data", "wrapper"], "DROP FOREIGN DATA WRAPPER"),
-        ];
-        for (kind, tag) in absent {
-            if self.accept_words(&[kind, &["if", "exists"]].concat()) {
-                let names = self.object_names()?;
-                if kind == ["rule"] {
-                    self.expect_word("on")?;
-                    self.object_name()?;
-                }
-                self.cascade();
-                let notice =
-                    format!("{} \"{}\" does not exist, skipping", kind.join(" "), names[0]);
-                return Ok(Stmt::Skip { notice, tag });
-            }
+        if self.at_word("tablespace") {
+            return self.unsupported("DROP TABLESPACE");
         }
-        let known = [
-            ("rule", "DROP RULE"),
-            ("tablespace", "DROP TABLESPACE"),
-            ("access", "DROP ACCESS METHOD"),
-            ("conversion", "DROP CONVERSION"),
-            ("foreign", "DROP FOREIGN TABLE"),
-            ("language", "DROP LANGUAGE"),
-            ("server", "DROP SERVER"),
-            ("text", "DROP TEXT SEARCH PARSER or TEMPLATE"),
-        ];
-        if self.at_words(&["foreign", "data"]) {
-            return self.unsupported("DROP FOREIGN DATA WRAPPER");
+        let mut words =
+            |tag: &str| self.accept_words(&Vec::from_iter(tag.to_lowercase().split(' ').skip(1)));
+        let Some((tag, built_in)) = ABSENT_KINDS.into_iter().find(|(tag, _)| words(tag)) else {
+            return Err(self.unexpected());
+        };
+        let (if_exists, names) = (self.if_exists(), self.object_names()?);
+        if names
+            .iter()
+            .any(|name| name.schema() == Some("pg_catalog") || built_in.contains(&name.name()))
+        {
+            return self.unsupported(tag);
         }
-        match known.iter().find(|(word, _)| self.at_word(word)) {
-            Some((_, feature)) => self.unsupported(feature),
-            None => Err(self.unexpected()),
+        if tag == "DROP RULE" {
+            self.expect_word("on")?;
+            self.object_name()?;
         }
+        self.cascade();
+        if !if_exists {
+            return self.unsupported(tag);
+        }
+        let notice = format!(
+            "{} \"{}\" does not exist, skipping",
+            tag["DROP ".len()..].to_lowercase(),
+            names[0]
+        );
+        Ok(Stmt::Skip { notice, tag })
     }
 }

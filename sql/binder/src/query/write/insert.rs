@@ -236,15 +236,37 @@ fn new_row(binder: &mut Binder<'_>, new: &NewRow<'_>, values: Vec<Given<'_>>) ->
         }
         let identity = super::identity_of(binder, table, column);
         let is_overridden = new.overriding == Some(Overriding::User) && identity.is_some();
-        row[ordinal] = Some(if is_overridden || given.is_default() && path.is_empty() {
+        row[ordinal] = Some(if is_overridden {
             default_or_generated(binder, table, ordinal)?
+        } else if given.is_default() && path.is_empty() {
+            from_view(binder, new, ordinal)?
+                .map_or_else(|| default_or_generated(binder, table, ordinal), Ok)?
         } else {
             check_generated(column, identity.is_some_and(|own| own.always), new.overriding)?;
             let old = || old.unwrap_or_else(|| Expr::null(column.ty.clone()));
             assigned_value(binder, column, path, old, given)?
         });
     }
+    for (ordinal, value) in
+        row.iter_mut().enumerate().filter(|(_, own)| own.is_none() && new.target.is_view())
+    {
+        *value = from_view(binder, new, ordinal)?;
+    }
     with_defaults(binder, table, row)
+}
+
+/// For the table, the default of a view is a value that the statement gives.
+fn from_view(binder: &mut Binder<'_>, new: &NewRow<'_>, ordinal: usize) -> Result<Option<Expr>> {
+    let Some(value) = super::updatable::view_default(binder, new.target, ordinal)? else {
+        return Ok(None);
+    };
+    let (table, column) = (&new.target.table, &new.target.table.columns[ordinal]);
+    let identity = super::identity_of(binder, table, column);
+    if new.overriding == Some(Overriding::User) && identity.is_some() {
+        return Ok(None);
+    }
+    check_generated(column, identity.is_some_and(|own| own.always), new.overriding)?;
+    Ok(Some(value))
 }
 
 fn default_or_generated(

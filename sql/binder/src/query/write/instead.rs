@@ -25,7 +25,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         name: column.name.clone(),
         ty: column.ty.clone(),
         not_null: false,
-        default: None,
+        default: view.default_at(usize::from(id) - 1).cloned(),
         missing: None,
         generated: None,
         identity: None,

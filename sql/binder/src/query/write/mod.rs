@@ -184,6 +184,14 @@ fn bind_default(binder: &mut Binder<'_>, table: &TableDescriptor, ordinal: usize
     }
     let default = column.default.as_ref().or_else(|| domain_default(binder, &column.ty));
     let Some(sql) = default else { return Ok(Expr::null(column.ty.clone())) };
+    default_from(binder, sql, column)
+}
+
+fn default_from(
+    binder: &mut Binder<'_>,
+    sql: &catalog::BoundSql,
+    column: &catalog::ColumnDescriptor,
+) -> Result<Expr> {
     let expr = stored_expr(binder, sql, Scope::default(), Clause::Default)?;
     binder.apart(None, |b| assign(b, expr, column, 0))
 }

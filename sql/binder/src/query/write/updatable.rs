@@ -120,6 +120,18 @@ impl Target {
         })
     }
 
+    /// The default that the outermost view with one has for a column of the table.
+    fn view_default(&self, ordinal: usize) -> Option<&catalog::BoundSql> {
+        let mut shown = vec![ordinal];
+        let defaults = self.views.iter().map(|view| {
+            shown = (0..view.sources.len())
+                .filter(|at| view.sources[*at].is_some_and(|own| shown.contains(&own)))
+                .collect();
+            shown.iter().find_map(|at| view.descriptor.default_at(*at))
+        });
+        defaults.flatten().last()
+    }
+
     /// The conditions of the views, the innermost first.
     pub fn conditions(&self) -> Vec<Condition> {
         let mut conditions: Vec<Condition> = Vec::new();
@@ -131,6 +143,18 @@ impl Target {
         }
         conditions
     }
+}
+
+/// The value for a column of the table that a statement leaves to its default, if a view has one.
+pub(super) fn view_default(
+    binder: &mut Binder<'_>,
+    target: &Target,
+    ordinal: usize,
+) -> Result<Option<Expr>> {
+    target
+        .view_default(ordinal)
+        .map(|sql| super::default_from(binder, sql, &target.table.columns[ordinal]))
+        .transpose()
 }
 
 /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.

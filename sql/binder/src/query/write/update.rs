@@ -388,7 +388,10 @@ pub(super) fn bind_assignments(
             }
             assigned_whole.extend(is_whole.then_some(ordinal));
             let value = if given.is_default() && is_whole {
-                default_expr(binder, &target.table, ordinal)?
+                match super::updatable::view_default(binder, target, ordinal)? {
+                    Some(value) if target.table.columns[ordinal].generated.is_none() => value,
+                    _ => default_expr(binder, &target.table, ordinal)?,
+                }
             } else {
                 check_assignable(binder, &target.table, column, &written.name)?;
                 let old =
