@@ -132,6 +132,13 @@ fn certificates() {
     assert_eq!(present(&ours, "ann", "ann").unwrap(), "cert:CN=ann");
     assert_eq!(present(&ours, "bob", "app sslnegotiation=direct").unwrap(), "cert:CN=bob");
     assert_eq!(present(&ours, "ann", "bob password=pw").unwrap(), "scram-sha-256:bob");
+    let tls = "SELECT ssl, version, bits > 0, client_dn, client_serial > 0, issuer_dn <> client_dn \
+               FROM pg_stat_ssl WHERE pid = pg_backend_pid()";
+    let tls = |options: &str| output_of(&mut client(&node, options, tls)).unwrap();
+    let ann = format!("user=ann sslcert={0}.crt sslkey={0}.key", ours.path("ann"));
+    assert_eq!(tls(&ann), "t|TLSv1.3|t|/CN=ann|t|t");
+    assert_eq!(tls("ssl_max_protocol_version=TLSv1.2"), "t|TLSv1.2|t|||");
+    assert_eq!(tls("sslmode=disable"), "f|||||");
     assert_refused(present(&ours, "bob", "bob password=wrong"), "password authentication failed");
     for outcome in [
         present(&theirs, "ann", "ann"),
