@@ -268,12 +268,15 @@ fn pg_prepared_statements(
     context: &VirtualContext,
 ) -> Vec<Vec<Datum>> {
     let rows = context.prepared.iter().map(|p| {
-        let parameters = p.parameters.iter().map(|oid| Datum::Oid(*oid)).collect();
+        let types = |all: &[u32]| {
+            Datum::array(SqlType::Regtype, all.iter().copied().map(Datum::Oid).collect())
+        };
         Row::new(table)
             .put("name", &p.name)
             .put("statement", &p.statement)
             .put("prepare_time", time(Some(p.prepared)))
-            .put("parameter_types", Datum::array(SqlType::Regtype, parameters))
+            .put("parameter_types", types(&p.parameters))
+            .put_at_18("result_types", p.results.as_deref().map_or(Datum::Null, types))
             .put("from_sql", p.from_sql)
             .done()
     });

@@ -70,6 +70,19 @@ pub fn is_available() -> bool {
     DISK.is_available
 }
 
+/// The name, the size and the last change of each temporary file. Times are microseconds since 1970.
+pub fn files() -> Vec<(String, i64, i64)> {
+    let folder = DISK.folder.lock().as_ref().map(|own| own.path().to_owned());
+    let entries = folder.and_then(|own| std::fs::read_dir(own).ok()).into_iter().flatten();
+    let described = entries.filter_map(|entry| {
+        let (entry, epoch) = (entry.ok()?, std::time::UNIX_EPOCH);
+        let metadata = entry.metadata().ok()?;
+        let changed = metadata.modified().ok()?.duration_since(epoch).ok()?.as_micros() as i64;
+        Some((entry.file_name().to_string_lossy().into_owned(), metadata.len() as i64, changed))
+    });
+    described.collect()
+}
+
 /// The error of a statement that could not use a spill file. A failed write has the kind `Other`.
 pub fn spill_failed(error: &io::Error) -> SqlError {
     match error.kind() {

@@ -83,6 +83,23 @@ fn fill(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     else {
         return Err(SqlError::new("22004", "dimension array or low bound array cannot be null"));
     };
+    for list in &args[1..] {
+        match list.as_array() {
+            None => {
+                return Err(SqlError::new(
+                    "22004",
+                    "dimension array or low bound array cannot be null",
+                ));
+            }
+            Some(own) if own.dims.len() > 1 || own.items.len() != lengths.items.len() => {
+                return Err(SqlError::new("2202E", "wrong number of array subscripts"));
+            }
+            Some(own) if own.items.iter().any(Datum::is_null) => {
+                return Err(SqlError::new("22004", "dimension values cannot be null"));
+            }
+            Some(_) => {}
+        }
+    }
     let lowers = args.get(2).and_then(Datum::as_array);
     let dims: Vec<ArrayDim> = lengths
         .items

@@ -255,6 +255,7 @@ pub(super) enum ErrorField {
 pub(super) enum Diagnostic {
     RowCount,
     CallStack,
+    RoutineOid,
     Error(ErrorField),
 }
 

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use syntax::schema::ParameterMode;
 
 pub(super) struct Signature {
+    /// Zero for DO.
+    pub oid: u32,
     pub name: String,
     /// With the types of the arguments, as CONTEXT shows it.
     pub title: Arc<str>,
@@ -36,6 +38,7 @@ pub(super) enum Kind {
 impl Signature {
     pub fn inline_block() -> Self {
         Self {
+            oid: 0,
             name: "inline_code_block".to_owned(),
             title: "inline_code_block".into(),
             kind: Kind::Function,
@@ -67,6 +70,7 @@ impl Signature {
             // The caller passes its two variables as arguments.
             let variable = |name: &str| (Some(name.to_owned()), SqlType::Text.into());
             return Self {
+                oid: routine.oid,
                 name: routine.name.clone(),
                 title: title.into(),
                 parameters: vec![variable("tg_event"), variable("tg_tag")],
@@ -75,6 +79,7 @@ impl Signature {
             };
         }
         Self {
+            oid: routine.oid,
             name: routine.name.clone(),
             title: title.into(),
             kind: match (routine.is_procedure(), routine.returns_trigger()) {

@@ -203,6 +203,8 @@ pub struct PreparedInfo {
     pub prepared: i64,
     pub parameters: Vec<Oid>,
     pub from_sql: bool,
+    /// `None` for a statement that returns no rows.
+    pub results: Option<Vec<Oid>>,
 }
 
 #[derive(Clone, Debug, Default)]

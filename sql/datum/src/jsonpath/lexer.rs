@@ -118,26 +118,48 @@ impl<'a> Lexer<'a> {
         Some(c)
     }
 
-    fn number(&mut self) -> Result<Token> {
-        let is_digit = |c: char| c.is_ascii_digit();
-        if !self.accept("0") {
-            self.take_while(is_digit);
+    /// Digits, with single underscores between them. False if there is none.
+    fn take_digits(&mut self, radix: u32) -> bool {
+        let is_digit = |c: char| c.is_digit(radix);
+        if self.take_while(is_digit).is_empty() {
+            return false;
         }
-        if self.accept(".") {
-            self.take_while(is_digit);
-        }
-        if let [b'e' | b'E', b'0'..=b'9' | b'+' | b'-', ..] = self.rest.as_bytes() {
+        while self.rest.strip_prefix('_').is_some_and(|rest| rest.starts_with(is_digit)) {
             self.next_char();
-            let _ = self.accept("+") || self.accept("-");
-            if self.take_while(is_digit).is_empty() {
-                return Err(self.error("invalid numeric literal"));
+            self.take_while(is_digit);
+        }
+        true
+    }
+
+    fn number(&mut self) -> Result<Token> {
+        let prefixes = [("0x", 16), ("0X", 16), ("0o", 8), ("0O", 8), ("0b", 2), ("0B", 2)];
+        if let Some((_, radix)) = prefixes.into_iter().find(|(prefix, _)| self.accept(prefix)) {
+            if !self.take_digits(radix) {
+                return Err(self.error("trailing junk after numeric literal"));
+            }
+        } else {
+            _ = self.accept("0") || self.take_digits(10);
+            _ = self.accept(".") && self.take_digits(10);
+            if let [b'e' | b'E', b'0'..=b'9' | b'+' | b'-', ..] = self.rest.as_bytes() {
+                self.next_char();
+                _ = self.accept("+") || self.accept("-");
+                if !self.take_digits(10) {
+                    return Err(self.error("invalid numeric literal"));
+                }
             }
         }
         if self.rest.starts_with(is_word_part) {
             self.next_char();
             return Err(self.error("trailing junk after numeric literal"));
         }
-        let number: Numeric = self.token_text().parse()?;
+        let types =
+            crate::TypeContext { version: crate::PgVersion::V18, ..crate::TypeContext::default() };
+        let crate::Datum::Numeric(number) =
+            crate::text::parse(&crate::SqlType::Numeric.into(), self.token_text(), &types)?
+        else {
+            return Err(self.error("invalid numeric literal"));
+        };
+        let number = Numeric::clone(&number);
         self.digits += number.digits_before_point().max(0);
         if self.digits > DIGITS_MAX {
             let message = format!("the numbers in a jsonpath have more than {DIGITS_MAX} digits");

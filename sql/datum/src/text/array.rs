@@ -136,7 +136,7 @@ impl Reader<'_> {
         let mut nested = false;
         self.skip_blanks();
         if let Some(rest) = self.rest.strip_prefix('}') {
-            if depth > 0 {
+            if depth > 0 && self.ctx.version == crate::PgVersion::V15 {
                 return Err(self.malformed("Unexpected \"}\" character."));
             }
             self.rest = rest;
@@ -160,6 +160,10 @@ impl Reader<'_> {
                 }));
             }
             nested = is_brace;
+            // The first innermost braces have set the number of dimensions.
+            if is_brace && !self.lengths.is_empty() && self.lengths.len() <= depth + 1 {
+                return Err(self.uneven());
+            }
             if is_brace {
                 self.braces(depth + 1)?;
             } else {

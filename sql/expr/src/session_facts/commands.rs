@@ -75,6 +75,11 @@ pub trait NotifyChannels {
 
 /// Acts on other sessions, replication slots and the cluster.
 pub trait Administration {
+    /// The name, the size and the time of the last change of each file that the node has spilled.
+    fn temporary_files(&self) -> Result<Vec<(String, i64, i64)>> {
+        Err(SqlError::not_supported("pg_ls_tmpdir()"))
+    }
+
     fn cancel_backend(&self, _pid: i32, _terminate: bool) -> Result<bool> {
         Err(SqlError::not_supported("pg_cancel_backend()"))
     }

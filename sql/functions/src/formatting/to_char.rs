@@ -148,6 +148,7 @@ const ROMAN: [&str; 12] =
 fn field(m: &Moment, key: &str, fill: bool) -> Result<String> {
     let days = m.days.unwrap_or(0);
     let (iso_year, iso_week) = datetime::iso_week(days);
+    let iso_year = if m.days.is_some() && iso_year <= 0 { 1 - iso_year } else { iso_year };
     let day_of_year = i64::from(datetime::day_of_year(days));
     Ok(match key {
         "HH" | "HH12" => number(m.hour12(), 2, fill),
@@ -211,9 +212,16 @@ fn field(m: &Moment, key: &str, fill: bool) -> Result<String> {
         "Q" => ((m.month - 1) / 3 + 1).to_string(),
         "J" => datetime::julian_day(days).to_string(),
         "RM" | "rm" => {
-            let roman = ROMAN[(m.month.clamp(1, 12) - 1) as usize];
+            // An interval counts negative months from the end of the year.
+            let roman = match (m.month, m.year) {
+                (0, 0) => "",
+                (0, ..0) => ROMAN[0],
+                (0, _) => ROMAN[11],
+                (month @ ..0, _) => ROMAN[(12 + month) as usize],
+                (month, _) => ROMAN[(month - 1) as usize],
+            };
             let roman = if key == "RM" { roman.to_owned() } else { roman.to_lowercase() };
-            if fill { format!("{roman:4}") } else { roman }
+            if fill && !roman.is_empty() { format!("{roman:4}") } else { roman }
         }
         "TZ" => m.zone.as_ref().map_or_else(String::new, |(_, name)| name.to_uppercase()),
         "tz" => m.zone.as_ref().map_or_else(String::new, |(_, name)| name.to_lowercase()),

@@ -15,9 +15,13 @@ pub(super) fn register(r: &mut Registry) {
     for name in ["length", "@-@"] {
         unary(r, name, "lseg path", "float8", |args, _| checked(length(figure(args, 0)?), args));
     }
-    for (name, types) in
-        [("center", "box circle"), ("poly_center", "polygon"), ("@@", "box lseg polygon circle")]
-    {
+    for (name, types) in [
+        ("center", "box circle"),
+        ("poly_center", "polygon"),
+        ("box_center", "box"),
+        ("circle_center", "circle"),
+        ("@@", "box lseg polygon circle"),
+    ] {
         unary(r, name, types, "point", |args, _| {
             checked(Figure::Point(center(figure(args, 0)?)), args)
         });

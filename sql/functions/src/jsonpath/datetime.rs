@@ -91,7 +91,9 @@ pub(super) fn read_iso(text: &str) -> Option<(Datum, i32)> {
 }
 
 fn read_with_templates(text: &str) -> Option<(Datum, i32)> {
-    ISO_TEMPLATES.iter().find_map(|iso| iso.read(text).ok())
+    // JavaScript writes UTC so.
+    let in_utc = text.strip_suffix('Z').map(|own| format!("{own}+00"));
+    ISO_TEMPLATES.iter().find_map(|iso| iso.read(in_utc.as_deref().unwrap_or(text)).ok())
 }
 
 pub(super) fn needs_time_zone(from: &SqlType, to: &SqlType) -> SqlError {

@@ -148,21 +148,7 @@ fn register_integers(r: &mut Registry) {
     r.strict("lcm(numeric, numeric) numeric", |args, _| {
         Ok(Datum::Numeric(numeric(args, 0)?.lcm(numeric(args, 1)?)?))
     });
-    r.strict("width_bucket(float8, float8, float8, int4) int4", |args, _| {
-        bucket(float8(args, 0)?, float8(args, 1)?, float8(args, 2)?, int4(args, 3)?)
-    });
-    r.strict("width_bucket(numeric, numeric, numeric, int4) int4", |args, _| {
-        let v = |index| numeric(args, index).map(Numeric::to_f64_lossy);
-        bucket(v(0)?, v(1)?, v(2)?, int4(args, 3)?)
-    });
-    r.strict("width_bucket(anycompatible, anycompatiblearray) int4", |args, call| {
-        let (order, ty) = (call.bound.order.as_ref(), call.arg_type(0));
-        let bounds = crate::args::array(args, 1)?;
-        let at = bounds
-            .items
-            .partition_point(|bound| datum::compare_in(order, ty, bound, &args[0]).is_le());
-        Ok(Datum::Int4(at as i32))
-    });
+    super::buckets::register(r);
 }
 
 fn integer(call: &Invocation<'_>, value: u128) -> EvalResult {
@@ -176,31 +162,6 @@ fn gcd(mut a: u64, mut b: u64) -> u64 {
         (a, b) = (b, a % b);
     }
     a
-}
-
-fn bucket(v: f64, low: f64, high: f64, count: i32) -> EvalResult {
-    let invalid = |message: &str| Err(SqlError::new("2201G", message));
-    if count <= 0 {
-        return invalid("count must be greater than zero");
-    }
-    if v.is_nan() || low.is_nan() || high.is_nan() {
-        return invalid("operand, lower bound, and upper bound cannot be NaN");
-    }
-    if low.is_infinite() || high.is_infinite() {
-        return invalid("lower and upper bounds must be finite");
-    }
-    if low == high {
-        return invalid("lower bound cannot equal upper bound");
-    }
-    let share = if low < high { (v - low) / (high - low) } else { (low - v) / (low - high) };
-    let at = if share < 0.0 {
-        0
-    } else if share >= 1.0 {
-        count.checked_add(1).ok_or_else(|| SqlError::out_of_range("integer"))?
-    } else {
-        (share * f64::from(count)) as i32 + 1
-    };
-    Ok(Datum::Int4(at))
 }
 
 fn register_trigonometry(r: &mut Registry) {
@@ -237,11 +198,7 @@ fn register_trigonometry(r: &mut Registry) {
     });
     r.strict("atanh(float8) float8", |args, _| {
         let v = float8(args, 0)?;
-        if !(-1.0..=1.0).contains(&v) {
-            Err(input_out_of_range())
-        } else {
-            Ok(Datum::Float8(v.atanh()))
-        }
+        if v.abs() > 1.0 { Err(input_out_of_range()) } else { Ok(Datum::Float8(v.atanh())) }
     });
 }
 

@@ -1,5 +1,6 @@
 //! Mathematical functions, and arithmetic on money.
 
+mod buckets;
 mod degrees;
 pub(crate) mod math;
 pub(crate) mod money;

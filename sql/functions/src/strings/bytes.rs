@@ -259,6 +259,23 @@ fn register_digests(r: &mut Registry) {
 }
 
 pub(crate) fn register_late(r: &mut Registry) {
+    for signature in
+        ["overlay(bytea, bytea, int4) bytea", "overlay(bytea, bytea, int4, int4) bytea"]
+    {
+        r.strict(signature, |args, _| {
+            let (own, with, start) =
+                (bytes(args, 0)?, bytes(args, 1)?, i64::from(int4(args, 2)?) - 1);
+            if start < 0 {
+                return Err(SqlError::new("22011", "negative substring length not allowed"));
+            }
+            let length = args.get(3).and_then(Datum::as_i64).unwrap_or(with.len() as i64);
+            let place = |at: i64| (at.max(0) as usize).min(own.len());
+            let parts = [&own[..place(start)], with, &own[place(start + length)..]];
+            check_bytes(parts.iter().map(|part| part.len()).sum())?;
+            Ok(Datum::bytea(parts.concat()))
+        });
+    }
+
     r.strict("crc32(bytea) int8", |args, _| Ok(i64::from(crc32fast::hash(bytes(args, 0)?)).into()));
     r.strict("crc32c(bytea) int8", |args, _| {
         static CASTAGNOLI: crc::Crc<u32> = crc::Crc::<u32>::new(&crc::CRC_32_ISCSI);

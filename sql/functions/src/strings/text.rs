@@ -314,8 +314,10 @@ fn register_codes(r: &mut Registry) {
             Ok(quote_literal(&text)?.into())
         });
     }
-    for signature in ["parse_ident(text) text[]", "parse_ident(text, bool) text[]"] {
-        r.strict(signature, |args, _| parse_ident(text(args, 0)?));
+    for signature in ["parse_ident(str text) text[]", "parse_ident(str text, strict bool) text[]"] {
+        r.strict(signature, |args, _| {
+            parse_ident(text(args, 0)?, args.get(1) != Some(&Datum::Bool(false)))
+        });
     }
 }
 
@@ -359,8 +361,8 @@ pub(crate) fn quote_literal(s: &str) -> Result<String> {
     })
 }
 
-/// `"A".b` as its parts.
-fn parse_ident(name: &str) -> EvalResult {
+/// `"A".b` as its parts. Unless it `is_strict`, other text may follow.
+fn parse_ident(name: &str, is_strict: bool) -> EvalResult {
     let invalid =
         || SqlError::invalid_parameter(format!("string is not a valid identifier: \"{name}\""));
     let mut parts: Vec<String> = Vec::new();
@@ -396,7 +398,7 @@ fn parse_ident(name: &str) -> EvalResult {
         rest = rest.trim_start_blanks();
         match rest.strip_prefix('.') {
             Some(next) => rest = next.trim_start_blanks(),
-            None if rest.is_empty() => return Ok(crate::args::texts(parts)),
+            None if rest.is_empty() || !is_strict => return Ok(crate::args::texts(parts)),
             None => return Err(invalid()),
         }
     }

@@ -29,6 +29,18 @@ pub(crate) fn register(r: &mut Registry) {
             .reset_statistics(StatisticsReset::Database)
             .map(|()| Datum::void())
     });
+    for signature in ["pg_ls_tmpdir() record", "pg_ls_tmpdir(oid) record"] {
+        r.set_of(signature, "name text, size int8, modification timestamptz", |args, call| {
+            let files = call.ctx.facts.administration().temporary_files()?.into_iter();
+            // The tablespace pg_default has them all.
+            let files = files.filter(|_| args.first().is_none_or(|own| *own == Datum::Oid(1663)));
+            Ok(files
+                .map(|(name, size, changed)| {
+                    vec![name.into(), Datum::Int8(size), Datum::Timestamptz(changed)]
+                })
+                .collect())
+        });
+    }
     // Each read of a statistics view asks the nodes anew.
     for signature in ["pg_stat_clear_snapshot() void", "pg_stat_force_next_flush() void"] {
         r.lenient(signature, |_, _| Ok(Datum::void()));

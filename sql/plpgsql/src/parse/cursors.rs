@@ -100,7 +100,9 @@ impl Parser<'_> {
             if position > 0 && !self.accept(",") {
                 return Err(syntax(format!("not enough arguments for cursor \"{cursor}\"")));
             }
-            if *self.peek_at(1) == Tok::Assign {
+            if *self.peek_at(1) == Tok::Assign
+                || matches!(self.peek_at(1), Tok::Op(op) if op == "=>")
+            {
                 let name = self.name()?;
                 self.advance();
                 let named = declared.iter().position(|id| self.variables[*id].name == name);

@@ -34,7 +34,8 @@ const RAISE_OPTIONS: [(&str, ErrorField); 9] = [
     ("schema", ErrorField::Schema),
 ];
 
-const DIAGNOSTICS: [(&str, Diagnostic); 12] = [
+const DIAGNOSTICS: [(&str, Diagnostic); 13] = [
+    ("pg_routine_oid", Diagnostic::RoutineOid),
     ("row_count", Diagnostic::RowCount),
     ("pg_context", Diagnostic::CallStack),
     ("returned_sqlstate", Diagnostic::Error(ErrorField::Sqlstate)),
@@ -202,7 +203,7 @@ impl Parser<'_> {
                 .accept_from(&DIAGNOSTICS)
                 .ok_or_else(|| p.error_here("unrecognized GET DIAGNOSTICS item"))?;
             let area = match item {
-                Diagnostic::RowCount if is_stacked => "STACKED",
+                Diagnostic::RowCount | Diagnostic::RoutineOid if is_stacked => "STACKED",
                 Diagnostic::Error(_) if !is_stacked => "CURRENT",
                 _ => return Ok((target, item)),
             };

@@ -77,6 +77,7 @@ impl Frame<'_> {
         for (target, item) in items {
             let value = match item {
                 Diagnostic::RowCount => Datum::Int8(self.row_count as i64),
+                Diagnostic::RoutineOid => Datum::Oid(self.program.signature.oid),
                 Diagnostic::CallStack => Datum::text(self.call_stack().join("\n")),
                 Diagnostic::Error(field) => {
                     Datum::text(self.caught_field(*field).unwrap_or_default())

@@ -10,6 +10,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 impl Administration for Facts {
+    fn temporary_files(&self) -> expr::Result<Vec<(String, i64, i64)>> {
+        let rights = &self.scope.authority.rights;
+        if !rights.inherits(catalog::builtin::roles::MONITOR) {
+            return Err(SqlError::new("42501", "permission denied for function pg_ls_tmpdir"));
+        }
+        Ok(sql_base::spill::files())
+    }
+
     fn cancel_backend(&self, pid: i32, terminate: bool) -> expr::Result<bool> {
         block_on(self.server.authorize_signal(
             pid,

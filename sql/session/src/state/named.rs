@@ -85,6 +85,11 @@ impl Session {
             prepared: named.since,
             parameters: named.prepared.param_types.iter().map(|ty| ty.oid()).collect(),
             from_sql: named.command.is_some(),
+            results: named
+                .prepared
+                .columns
+                .as_ref()
+                .map(|all| all.iter().map(|own| own.ty.oid()).collect()),
         });
         let cursors = self.portals.cursors.values().map(|cursor| cursor.info.clone());
         Named { prepared: prepared.collect(), cursors: cursors.collect() }
