@@ -9,3 +9,5 @@ SELECT relpersistence FROM pg_class WHERE relname = 'scratch';
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'other_stays'::regclass ORDER BY 1;
 SELECT count(*), hashtext('a') FROM places WHERE place >= '(0,1)';
 SELECT evtname, evtevent, evtfoid::regproc, evttags FROM pg_event_trigger;
+INSERT INTO new_notes DEFAULT VALUES;
+SELECT words, has_type_privilege('ann', 'secret', 'USAGE') FROM notes;
