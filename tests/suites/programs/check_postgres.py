@@ -15,12 +15,9 @@ HEALTHY = {
     "connection": "",
     "database_size": "--critical=10GB",
     "disabled_triggers": "",
-    "hitratio": "--warning=0% --critical=0%",
     "index_size": "--critical=1GB",
     "indexes_size": "--critical=1GB",
     "last_analyze": "--include=stock",
-    "last_vacuum": "--include=stock",
-    "locks": "",
     "prepared_txns": "",
     "query_time": "--critical=10m",
     "relation_size": "--critical=1GB",
@@ -33,6 +30,8 @@ HEALTHY = {
     "txn_time": "--critical=10m",
     "txn_wraparound": "",
 }
+# These need counts of blocks, a VACUUM that has run, and the locks of queries on system relations.
+INTERNALS = {"hitratio": "--warning=0% --critical=0%", "last_vacuum": "--include=stock", "locks": ""}
 DATABASES = ["suites_check_postgres_copy"]
 SCHEMA = """
     CREATE TABLE stock (id smallserial PRIMARY KEY, n int CHECK (n > 0));
@@ -52,10 +51,18 @@ def expect_report(action: str, options: str, pattern: str) -> None:
     assert re.search(pattern, report, re.DOTALL), f"expected {pattern}, got {report}"
 
 
+def expect_quiet(actions: dict[str, str]) -> None:
+    reports = {action: check(action, options) for action, options in actions.items()}
+    expect({action: report for action, report in reports.items() if f"{action.upper()} OK" not in report}, {})
+
+
 def test_healthy_database() -> None:
     sql(SCHEMA)
-    reports = {action: check(action, options) for action, options in HEALTHY.items()}
-    expect({action: report for action, report in reports.items() if f"{action.upper()} OK" not in report}, {})
+    expect_quiet(HEALTHY)
+
+
+def test_internals() -> None:
+    expect_quiet(INTERNALS)
 
 
 def test_statistics() -> None:
