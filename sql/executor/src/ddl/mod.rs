@@ -11,6 +11,7 @@
 //! template.rs   copies the contents of a template database
 //! programs.rs   routines, triggers and policies
 //! events.rs     what event triggers learn of a change
+//! search_users.rs  the indexes that a changed text search object makes stale
 //! role.rs       roles: passwords as SCRAM verifiers
 //! at commit     the changed records are written; what was dropped is on record with it, and the store
 //!               erases that when nobody reads by the old one any more
@@ -31,6 +32,7 @@ mod pages;
 mod programs;
 mod rewrite;
 pub mod role;
+mod search_users;
 mod sorter;
 mod template;
 mod vector_build;
@@ -38,6 +40,7 @@ mod vector_build;
 pub use converted::convert_rows;
 pub use data::validate;
 pub use locks::{sources_of, tables_of, tables_reached};
+pub use search_users::stale_indexes;
 
 use crate::dispatch::{Produced, run_rows};
 use crate::execution::ExecContext;

@@ -61,6 +61,7 @@ pub(super) async fn execute(
     }
     let updated_rows = change.updated_rows();
     let (created_routine, job_index) = (change.created_routine(), change.job_index());
+    let stale_indexes = ddl::stale_indexes(&changed, ctx)?;
     let work = carry_out(session, change, &truncated, ctx).await?;
     executor::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);
@@ -78,6 +79,9 @@ pub(super) async fn execute(
     }
     if let Some(routine) = created_routine {
         Box::pin(routines::validate_routine(session, routine)).await?;
+    }
+    for index in stale_indexes {
+        Box::pin(rebuild_stale_index(session, &changed, index)).await?;
     }
     match plan {
         DdlPlan::CreateTableAs { table, query, with_data, .. } => {
@@ -130,6 +134,22 @@ pub(super) async fn execute(
         }
         _ => Ok(planned.tag.0.to_owned()),
     }
+}
+
+/// It is a statement of its own, so it needs the privileges of REINDEX, and the routines that it calls see the change.
+async fn rebuild_stale_index(session: &mut Session, catalog: &Catalog, oid: u32) -> SqlResult<()> {
+    let (table, index) =
+        catalog.index(oid).ok_or_else(|| SqlError::internal("the index is gone"))?;
+    let rebuilding = format!("rebuilding index \"{}\"", index.name);
+    let name = catalog::deparse::qualified(catalog, table.schema, &index.name);
+    let statement = syntax::parse_one(&format!("REINDEX INDEX {name}"), catalog::TABLE_OPTIONS)?;
+    execute_element(session, &statement, None).await.map_err(|error| {
+        error.with_context(format!("{rebuilding}, which may use the text search object"))
+    })?;
+    let mut notice = SqlError::warning("00000", rebuilding);
+    notice.severity = sql_error::Severity::Notice;
+    session.core.notice(notice);
+    Ok(())
 }
 
 /// A table with triggers that a TRUNCATE empties.
