@@ -10,6 +10,7 @@ use catalog::derived_oids::{default_oid, holders_of_derived, rule_oid};
 use catalog::extension::Extension;
 use catalog::index_method::operator_classes;
 use catalog::snapshot::references::{self, Reference};
+use catalog::sql_text::has_in_literal;
 use catalog::types::TypeKind;
 use catalog::{
     Catalog, ColumnId, Dependency, FIRST_NORMAL_OID, Oid, Relation, VirtualTable, usage,
@@ -78,6 +79,7 @@ pub(crate) fn pg_depend(
     routine_edges(catalog, context, &mut edges);
     call_edges(catalog, context, &mut edges);
     trigger_and_policy_edges(catalog, context, &mut edges);
+    text_search_edges(catalog, context, &mut edges);
     partition_edges(catalog, context, &mut edges);
     type_edges(catalog, context, &mut edges);
     collation_edges(catalog, context, &mut edges);
@@ -109,13 +111,15 @@ pub(crate) fn holders_of_object(oid: Oid, catalog: &Catalog) -> Vec<Oid> {
         .collect()
 }
 
-/// The same for `refobjid`. `None` for a collation, whose users the catalog does not index.
+/// The same for `refobjid`. `None` for a collation or a text search object, whose users the catalog does not index.
 pub(crate) fn holders_of_dependents(
     oid: Oid,
     catalog: &Catalog,
     database: Oid,
 ) -> Option<Vec<Oid>> {
-    if oid >= FIRST_NORMAL_OID && catalog.collation(oid).is_some() {
+    if oid >= FIRST_NORMAL_OID
+        && (catalog.collation(oid).is_some() || catalog.search_object(oid).is_some())
+    {
         return None;
     }
     let mut found = holders_of_object(oid, catalog);
@@ -178,7 +182,7 @@ fn routine_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<De
 }
 
 /// From defaults, checks, views and other stored text to the routines that they call, the keys that they rely on, and the
-/// relations that their constants name.
+/// relations and text search objects that their constants name.
 fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     for (holder, place, definition) in context.holders(catalog).definitions() {
         let (class, caller) = match place {
@@ -202,6 +206,8 @@ fn call_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         edges.extend(
             named.into_iter().map(|oid| ((class, caller, 0), (class::RELATION, oid, 0), b'n')),
         );
+        let named = search_objects_named(catalog, context, definition);
+        edges.extend(named.into_iter().map(|on| ((class, caller, 0), on, b'n')));
         // `routine_edges` has the calls of a body.
         if place == Place::Body {
             continue;
@@ -239,6 +245,22 @@ fn relations_named(
     used
 }
 
+fn search_objects_named(
+    catalog: &Catalog,
+    context: &VirtualContext,
+    definition: Definition<'_>,
+) -> Vec<Address> {
+    let mut named =
+        Vec::from_iter(catalog.search_objects_of(context.database).filter(|own| {
+            has_in_literal(definition.sql, catalog.schema_name(own.schema), &own.name)
+        }));
+    if !named.is_empty() {
+        let used = usage::objects_used(catalog, context.database, definition, context.call_finder);
+        named.retain(|own| used.contains(&own.oid));
+    }
+    named.into_iter().map(|own| (own.catalog_oid(), own.oid, 0)).collect()
+}
+
 fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
     for (on, trigger) in triggers::all(catalog, context) {
         let (this, relation) = ((class::TRIGGER, trigger.oid, 0), (class::RELATION, on.oid(), 0));
@@ -248,14 +270,6 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
         if let Some(parent) = trigger.parent {
             edges.extend([(this, (class::TRIGGER, parent, 0), b'P'), (this, relation, b'S')]);
         }
-    }
-    for own in catalog.search_objects_of(context.database) {
-        let this = (own.catalog_oid(), own.oid, 0);
-        let created = std::collections::BTreeSet::from_iter(
-            own.dictionaries().filter(|oid| *oid >= FIRST_NORMAL_OID),
-        );
-        edges.push((this, (class::NAMESPACE, own.schema, 0), b'n'));
-        edges.extend(created.into_iter().map(|oid| (this, (class::TS_DICT, oid, 0), b'n')));
     }
     for own in catalog.event_triggers_of(context.database) {
         edges.push(((class::EVENT_TRIGGER, own.oid, 0), (class::PROC, own.function, 0), b'n'));
@@ -267,6 +281,16 @@ fn trigger_and_policy_edges(catalog: &Catalog, context: &VirtualContext, edges: 
         let this = (class::POLICY, policy.oid, 0);
         edges.push((this, (class::RELATION, on.oid, 0), b'a'));
         edges.extend(policy.dependencies().flat_map(read_by).map(|read| (this, read, b'n')));
+    }
+}
+
+fn text_search_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depends>) {
+    for own in catalog.search_objects_of(context.database) {
+        let this = (own.catalog_oid(), own.oid, 0);
+        let created =
+            BTreeSet::from_iter(own.dictionaries().filter(|oid| *oid >= FIRST_NORMAL_OID));
+        edges.push((this, (class::NAMESPACE, own.schema, 0), b'n'));
+        edges.extend(created.into_iter().map(|oid| (this, (class::TS_DICT, oid, 0), b'n')));
     }
 }
 
