@@ -65,7 +65,7 @@ pub fn copy_database(
             .for_each(|(name, _)| namespace::set_setting(change, database, *role, name, None));
     }
     change.drop_comments(class::DATABASE, database, None);
-    grant::drop_acls(change, Securable::Database(database));
+    grant::set_acl(change, Securable::Database(database), None);
     namespace::alter_database(change, database, |own| own.owner = owner)?;
     if owner != original.owner && catalog.routines_of(template).next().is_some() {
         pause_expiry_of_others(change, &restored.tables, owner)?;

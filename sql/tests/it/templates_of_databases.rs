@@ -108,3 +108,16 @@ async fn a_copy_runs_no_routine_of_the_template() {
     let answer = client.run("create database copy template shanghai").await;
     assert!(answer.starts_with("ERROR 0A000"), "{answer}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_has_the_default_privileges() {
+    let db = Database::new();
+    let statements = [
+        "alter default privileges revoke execute on functions from public",
+        "alter default privileges in schema public grant select on tables to public",
+        "create database copy template shanghai",
+    ];
+    succeed(&mut db.connect().await, &statements).await;
+    let mut copy = db.connect_with("copy", "").await.unwrap();
+    copy.expect(&[("select defaclobjtype from pg_default_acl order by 1", "f\nr\nSELECT 2")]).await;
+}
