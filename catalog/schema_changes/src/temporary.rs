@@ -4,11 +4,12 @@ use crate::dependency::Object;
 use crate::table::{self, inheritance};
 use crate::{CatalogChange, DropBehavior, removal};
 use catalog::conflict::RESOLUTION;
+use catalog::definitions::Place;
 use catalog::snapshot::session_layer;
 use catalog::temporary::{TEMPORARY_SCHEMA, is_temporary};
 use catalog::{
-    Catalog, Dependency, ObjectKey, Oid, Result, SchemaDescriptor, TableDescriptor, options,
-    placement, usage,
+    Catalog, Dependency, ObjectKey, Oid, Result, SchemaDescriptor, TableDescriptor, ViewDescriptor,
+    options, placement, usage,
 };
 use core_domain::TableId;
 use datum::ColumnType;
@@ -81,6 +82,7 @@ pub fn check_persistence(change: &CatalogChange) -> Result<()> {
                 if !is_temporary(oid) && uses_temporary(&view.dependencies) {
                     return Err(SqlError::unsupported("a permanent view of temporary relations"));
                 }
+                check_view_defaults(change, view)?;
             }
             ObjectKey::Sequence(oid) => {
                 let Some(sequence) = change.catalog.sequence(oid) else { continue };
@@ -208,6 +210,18 @@ fn check_table(table: &TableDescriptor) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+fn check_view_defaults(change: &CatalogChange, view: &ViewDescriptor) -> Result<()> {
+    let defaults =
+        view.definitions().into_iter().filter(|(place, _)| matches!(place, Place::Default(_)));
+    let mut used = defaults.flat_map(|(_, text)| {
+        usage::objects_used(&change.catalog, change.database, text, change.call_finder)
+    });
+    match !is_temporary(view.oid) && used.any(is_temporary) {
+        true => Err(SqlError::unsupported("a temporary object in the default of a permanent view")),
+        false => Ok(()),
+    }
 }
 
 /// `container` is the relation's schema or owning table.

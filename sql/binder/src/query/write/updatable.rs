@@ -120,16 +120,15 @@ impl Target {
         })
     }
 
-    /// The default that the outermost view with one has for a column of the table.
-    fn view_default(&self, ordinal: usize) -> Option<&catalog::BoundSql> {
+    /// The default that each view has for a column of the table, the innermost first.
+    fn view_defaults(&self, ordinal: usize) -> impl Iterator<Item = Option<&catalog::BoundSql>> {
         let mut shown = vec![ordinal];
-        let defaults = self.views.iter().map(|view| {
+        self.views.iter().map(move |view| {
             shown = (0..view.sources.len())
                 .filter(|at| view.sources[*at].is_some_and(|own| shown.contains(&own)))
                 .collect();
             shown.iter().find_map(|at| view.descriptor.default_at(*at))
-        });
-        defaults.flatten().last()
+        })
     }
 
     /// The conditions of the views, the innermost first.
@@ -145,16 +144,32 @@ impl Target {
     }
 }
 
-/// The value for a column of the table that a statement leaves to its default, if a view has one.
+/// The value for a column of the table that an INSERT leaves to its default, if a view has one.
 pub(super) fn view_default(
     binder: &mut Binder<'_>,
     target: &Target,
     ordinal: usize,
 ) -> Result<Option<Expr>> {
     target
-        .view_default(ordinal)
+        .view_defaults(ordinal)
+        .flatten()
+        .last()
         .map(|sql| super::default_from(binder, sql, &target.table.columns[ordinal]))
         .transpose()
+}
+
+/// What `SET column = DEFAULT` assigns through a view. As in PostgreSQL, the defaults of the relations below it do not count.
+pub(super) fn updated_default(
+    binder: &mut Binder<'_>,
+    target: &Target,
+    ordinal: usize,
+) -> Result<Expr> {
+    let column = &target.table.columns[ordinal];
+    let own = target.view_defaults(ordinal).last().flatten();
+    match own.or_else(|| super::domain_default(binder, &column.ty)) {
+        Some(sql) => super::default_from(binder, sql, column),
+        None => super::assign(binder, Expr::null(column.ty.ty.clone()), column, 0),
+    }
 }
 
 /// The conditions that new rows must meet WITH CHECK OPTION, named after their views.

@@ -388,9 +388,11 @@ pub(super) fn bind_assignments(
             }
             assigned_whole.extend(is_whole.then_some(ordinal));
             let value = if given.is_default() && is_whole {
-                match super::updatable::view_default(binder, target, ordinal)? {
-                    Some(value) if target.table.columns[ordinal].generated.is_none() => value,
-                    _ => default_expr(binder, &target.table, ordinal)?,
+                if target.is_view() && column.generated.is_none() {
+                    check_assignable(binder, &target.table, column, &written.name)?;
+                    super::updatable::updated_default(binder, target, ordinal)?
+                } else {
+                    default_expr(binder, &target.table, ordinal)?
                 }
             } else {
                 check_assignable(binder, &target.table, column, &written.name)?;
