@@ -123,6 +123,7 @@ pub(super) fn copy_like(
                     include: column_names(&index.include),
                     nulls_not_distinct: index.nulls_not_distinct,
                     deferrable: constraint.deferrable,
+                    initially_deferred: constraint.initially_deferred,
                     options: index.options.clone(),
                     ..NewKeyConstraint::default()
                 };

@@ -378,7 +378,12 @@ fn add_dependent_columns(
             let key = key.filter(|key| order(*key).is_none_or(|it| it.collator() == own));
             key.is_some_and(|key| sets.iter().flatten().all(|set| set.contains(&key)))
         };
-        if !key.is_empty() && key.iter().all(grouped) {
+        // A deferrable key may hold duplicates for a while, unless the rows are stored by it.
+        let is_unique = table.primary_index().is_some_and(|index| {
+            index.id == catalog::table::ROWS_INDEX
+                || table.constraint_of_index(index.oid).is_none_or(|own| !own.deferrable)
+        });
+        if is_unique && key.iter().all(grouped) {
             let columns = table.columns.iter().enumerate();
             dependent.extend(columns.map(|(i, c)| (start + i, c.ty.clone(), table.oid)));
         }
