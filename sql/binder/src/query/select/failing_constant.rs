@@ -93,6 +93,13 @@ impl Folder<'_> {
                 self.case(branches, otherwise.as_deref(), left)
             }
             Expr::SimpleCase { .. } => Ok(Folded::Unsure),
+            // PostgreSQL compares rows field by field, so one pair can cut off the others.
+            _ if expr
+                .as_comparison()
+                .is_some_and(|(_, own, _)| own.sql_type().category() == Category::Pseudo) =>
+            {
+                Ok(Folded::Unsure)
+            }
             _ => {
                 let args: Vec<Folded> = expr
                     .children()
@@ -154,7 +161,13 @@ impl Folder<'_> {
         // A function of a string may take long, and the statement computes it again.
         let is_cheap = |arg: &Expr| match expr {
             Expr::Cast { .. } => {
-                arg.as_const().is_none_or(|own| own.size_bytes() <= CAST_BYTES_MAX)
+                // The input functions of most other types are not immutable in PostgreSQL.
+                let is_folded = arg.sql_type().category() != Category::String
+                    || matches!(
+                        expr.sql_type().category(),
+                        Category::Numeric | Category::Boolean | Category::String
+                    );
+                is_folded && arg.as_const().is_none_or(|own| own.size_bytes() <= CAST_BYTES_MAX)
             }
             _ => matches!(
                 arg.sql_type().category(),
