@@ -276,6 +276,10 @@ impl Printer<'_> {
 
 pub(super) fn direction(item: &OrderItem) -> &'static str {
     match (item.descending, item.nulls_first.unwrap_or(item.descending)) {
+        (false, false) if item.is_by_bytes => " USING ~<~ NULLS LAST",
+        (false, true) if item.is_by_bytes => " USING ~<~ NULLS FIRST",
+        (true, true) if item.is_by_bytes => " USING ~>~ NULLS FIRST",
+        (true, false) if item.is_by_bytes => " USING ~>~ NULLS LAST",
         (false, false) => "",
         (false, true) => " NULLS FIRST",
         (true, true) => " DESC",

@@ -31,7 +31,7 @@ fn missing_features_are_named() {
             "insert into t values (1) on conflict (id int4_ops) do nothing",
             "an operator class in ON CONFLICT",
         ),
-        ("select s from t order by s using ~<~", "ORDER BY ... USING ~<~"),
+        ("select s from t order by s using *<", "ORDER BY ... USING *<"),
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),
     ] {
         let error = world.plan(sql).err().unwrap_or_else(|| panic!("{sql} was planned"));

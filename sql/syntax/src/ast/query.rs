@@ -133,6 +133,8 @@ pub struct OrderItem {
     pub expr: Expr,
     pub descending: bool,
     pub nulls_first: Option<bool>,
+    /// `USING ~<~` or `USING ~>~`, which ignore the collation.
+    pub is_by_bytes: bool,
 }
 
 #[derive(Clone, Debug)]

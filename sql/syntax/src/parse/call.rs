@@ -134,8 +134,12 @@ impl Parser<'_> {
     pub(super) fn order_item(&mut self) -> Result<OrderItem> {
         let expr = self.expr()?;
         let mut descending = self.accept_one_of(&["asc", "desc"]) == Some(1);
+        let mut is_by_bytes = false;
         if self.accept_word("using") {
             match self.peek() {
+                Tok::Op(op) if op == "~<~" || op == "~>~" => {
+                    (descending, is_by_bytes) = (op == "~>~", true)
+                }
                 Tok::Op(op) if op == "<" => descending = false,
                 Tok::Op(op) if op == ">" => descending = true,
                 Tok::Op(op) => {
@@ -154,7 +158,7 @@ impl Parser<'_> {
             },
             false => None,
         };
-        Ok(OrderItem { expr, descending, nulls_first })
+        Ok(OrderItem { expr, descending, nulls_first, is_by_bytes })
     }
 
     /// `(base PARTITION BY ... ORDER BY ... frame)`

@@ -287,7 +287,16 @@ pub(crate) fn sorting(
     }
     let descending = item.is_some_and(|item| item.descending);
     let nulls_first = item.and_then(|item| item.nulls_first).unwrap_or(descending);
-    Ok(Sorting { descending, nulls_first, order: text_order(binder, collation, ty)? })
+    let order = match item.filter(|item| item.is_by_bytes) {
+        None => text_order(binder, collation, ty)?,
+        Some(_) if ty.category() == datum::Category::String => None,
+        Some(item) => {
+            let (name, symbol) = (ty.name(), if descending { "~>~" } else { "~<~" });
+            let message = format!("operator does not exist: {name} {symbol} {name}");
+            return Err(binder.error(sqlstate::UNDEFINED_FUNCTION, message, item.expr.pos));
+        }
+    };
+    Ok(Sorting { descending, nulls_first, order })
 }
 
 /// `None` if bytes give the order.

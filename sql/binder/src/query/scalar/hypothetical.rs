@@ -105,6 +105,11 @@ fn rank_by_counts(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Result<Expr
 
 fn compare_to_key(binder: &mut Binder<'_>, value: &Ast, item: &OrderItem) -> Result<Compared> {
     let at = binder.at(item.expr.pos);
+    if item.is_by_bytes {
+        return Err(
+            SqlError::unsupported("USING ~<~ or ~>~ in a hypothetical-set aggregate").at(at)
+        );
+    }
     let (both, collation) =
         collated(binder, |b| Ok(vec![bind_expr(b, &item.expr)?, bind_expr(b, value)?]))?;
     let (both, _) = binder.resolver.unify("WITHIN GROUP", both)?;
