@@ -18,6 +18,7 @@
 //! sql_json, sort_key   calls of functions that SQL cannot name
 //! routine_call         calls of user-defined functions and aggregates
 //! series, trigram      the parts of built-in functions that planners and executors share
+//! query_rewrite        the same for `ts_rewrite`
 //! copy_names           regclass and similar types in COPY
 //! resolve              names and argument types to overloads
 //! evaluate             Expr on one row
@@ -49,6 +50,7 @@ mod evaluate;
 pub mod limits;
 mod portable;
 pub mod print;
+pub mod query_rewrite;
 pub mod registry;
 pub mod regoper;
 pub mod resolve;

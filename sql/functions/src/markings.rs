@@ -43,7 +43,6 @@ const VOLATILE: &[&str] = &[
     "pg_tablespace_size",
     "pg_total_relation_size",
     "pg_xact_status",
-    "ts_rewrite(tsquery, text)",
     "txid_status",
 ];
 

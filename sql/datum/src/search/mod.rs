@@ -15,7 +15,7 @@ pub use builder::QueryBuilder;
 pub use config::{Config, Dictionary};
 pub use definition::{Definition, Lexizer, Mapping, Template};
 pub use literal::parse_query_with;
-pub use query::{Node, Operator, Term, TsQuery};
+pub use query::{Node, Operator, Term, TsQuery, checksum};
 pub use token::TokenKind;
 pub use vector::{Lexeme, Position, TsVector};
 

@@ -320,7 +320,7 @@ impl Node {
 }
 
 /// PostgreSQL orders terms by a variant of CRC-32 that shifts left but uses the reflected polynomial.
-fn checksum(word: &str) -> u32 {
+pub fn checksum(word: &str) -> u32 {
     let remainder =
         |byte: u32| (0..8).fold(byte, |bits, _| (bits >> 1) ^ ((bits & 1) * 0xedb8_8320));
     !word.bytes().fold(u32::MAX, |sum, byte| remainder((sum >> 24) ^ u32::from(byte)) ^ (sum << 8))

@@ -6,6 +6,7 @@
 mod connect_by;
 mod crosstab;
 mod input;
+mod rewrite_rules;
 mod word_counts;
 
 use crate::nested::{Executed, Nested};
@@ -63,6 +64,9 @@ pub async fn call(
         }
         ("to_regtypemod", [ty]) => return Ok(vec![input::type_modifier(ty, host)?]),
         ("pg_basetype", _) => return Ok(vec![input::base_type(&args[0], host.catalog())]),
+        ("ts_rewrite", [rules]) => {
+            return Ok(vec![rewrite_rules::apply(&args[0], rules, host).await?]);
+        }
         _ if columns.is_empty() => {
             let message =
                 "function returning record called in context that cannot accept type record";

@@ -69,9 +69,8 @@ impl ReleasedResults {
     fn covers(self, def: &crate::FunctionDef) -> bool {
         match def.name {
             "hashtext" | "hashtextextended" => self.of_hashes,
-            "^" | "pow" | "power" | "numeric_power" | "extract" | "date_part" | "width_bucket" => {
-                self.of_others
-            }
+            "^" | "pow" | "power" | "numeric_power" | "extract" | "date_part" | "width_bucket"
+            | "ts_rewrite" | "show_trgm" => self.of_others,
             _ => false,
         }
     }

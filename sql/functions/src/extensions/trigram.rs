@@ -8,6 +8,7 @@ use expr::registry::{Registry, reads_setting};
 use expr::trigram::{SIMILARITY_THRESHOLD, Trigram, in_order, of_text, threshold};
 use expr::work::STEP;
 use expr::{EvalContext, EvalResult, Invocation, Result, Volatility};
+use metering::Metered;
 use std::collections::VecDeque;
 
 pub(crate) fn register(r: &mut Registry) {
@@ -27,8 +28,12 @@ pub(crate) fn register(r: &mut Registry) {
                 .into())
         }));
     }
-    r.strict("show_trgm(text) text[]", |args, _| {
-        Ok(texts(of_text(operand(args, 0)?).iter().map(String::from_iter)))
+    r.strict("show_trgm(text) text[]", |args, call| {
+        let trigrams = of_text(operand(args, 0)?);
+        Ok(match call.bound.gives_released_result {
+            true => texts(trigrams.iter().map(String::from_iter)),
+            false => texts(shown(&trigrams)),
+        })
     });
     reads_setting(r.strict("show_limit() float4", show_limit));
     let set_limit = r.strict("set_limit(float4) float4", |args, call| {
@@ -37,6 +42,24 @@ pub(crate) fn register(r: &mut Registry) {
         show_limit(args, call)
     });
     (set_limit.volatility, set_limit.reads_session) = (Volatility::Volatile, true);
+}
+
+/// PostgreSQL keeps three signed bytes of each trigram, and takes them from a checksum if it has more.
+fn shown(trigrams: &[Trigram]) -> impl Iterator<Item = String> + use<> {
+    let compact = |trigram: &Trigram| {
+        let text = String::from_iter(trigram);
+        let [a, b, c, _] = datum::search::checksum(&text).to_le_bytes();
+        <[u8; 3]>::try_from(text.as_bytes()).unwrap_or([a, b, c])
+    };
+    let mut all = Vec::from_iter(trigrams.iter().map(compact).metered());
+    all.sort_unstable_by_key(|own| own.map(u8::cast_signed));
+    all.dedup();
+    all.into_iter().map(|own| {
+        match own.iter().all(|it| it.is_ascii_alphanumeric() || *it == b' ') {
+            true => String::from_iter(own.map(char::from)),
+            false => format!("0x{:02x}{:02x}{:02x}", own[0], own[1], own[2]),
+        }
+    })
 }
 
 fn show_limit(_: &[Datum], call: &Invocation<'_>) -> EvalResult {

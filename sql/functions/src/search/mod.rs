@@ -17,7 +17,6 @@ mod json;
 mod matching;
 mod queries;
 mod rank;
-mod rewrite;
 
 mod tokenizer;
 mod vectors;
@@ -33,7 +32,6 @@ pub(crate) fn register(r: &mut Registry) {
     vectors::register(r);
     json::register(r);
     queries::register(r);
-    rewrite::register(r);
     matching::register(r);
     rank::register(r);
     headline::register(r);

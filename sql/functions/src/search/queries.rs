@@ -6,6 +6,7 @@ use datum::blanks::is_wide_blank;
 use datum::search::{Node, Operator, Position, QueryBuilder, Term, parse_query_with};
 use datum::{Datum, TsQuery};
 use expr::ctype::is_alphanumeric;
+use expr::query_rewrite::Rewriter;
 use expr::registry::Registry;
 use expr::{EvalContext, EvalResult, Invocation, Result};
 use std::collections::HashSet;
@@ -40,6 +41,10 @@ pub(super) fn register(r: &mut Registry) {
     r.operator_function("tsquery_not(tsquery) tsquery", "!!");
     r.strict("tsquery_phrase(tsquery, tsquery) tsquery", followed_by);
     r.strict("tsquery_phrase(tsquery, tsquery, int4) tsquery", followed_by);
+    r.strict("ts_rewrite(tsquery, tsquery, tsquery) tsquery", |args, call| {
+        let rewriter = Rewriter { ctx: call.ctx, is_released: call.bound.gives_released_result };
+        Ok(rewriter.replace(tsquery(args, 0)?, tsquery(args, 1)?, tsquery(args, 2)?)?.into())
+    });
     r.strict("numnode(tsquery) int4", |args, _| {
         Ok(Datum::Int4(tsquery(args, 0)?.node_count() as i32))
     });

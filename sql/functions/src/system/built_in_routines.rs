@@ -38,6 +38,7 @@ pub(crate) fn register(r: &mut Registry) {
         r.set_of(signature, "word text, ndoc int4, nentry int4", unbound).volatility =
             Volatility::Volatile;
     }
+    r.strict("ts_rewrite(tsquery, text) tsquery", unbound).volatility = Volatility::Volatile;
     r.volatility(Volatility::Immutable).reads_session = false;
 }
 

@@ -11,6 +11,7 @@ pub(super) fn bind_built_in_routine(binder: &mut Binder<'_>, function: &mut Arc<
     let def = function.def;
     let (form, columns) = match def.name {
         "pg_input_is_valid" | "pg_basetype" | "to_regtypemod" => (RoutineForm::Scalar, Vec::new()),
+        "ts_rewrite" if function.arg_types.len() == 2 => (RoutineForm::Scalar, Vec::new()),
         "pg_input_error_info" => {
             let names = ["message", "detail", "hint", "sql_error_code"];
             let column = |name: &str| (Arc::<str>::from(name), ColumnType::plain(SqlType::Text));
