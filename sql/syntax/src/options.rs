@@ -32,7 +32,8 @@ pub enum TxnPlan {
     /// SET SESSION CHARACTERISTICS AS TRANSACTION: `default_transaction_*`.
     SetSessionCharacteristics(TxnModes),
     SetConstraints {
-        names: Option<Vec<String>>,
+        /// Each with its schema, if one is given. `None` for ALL.
+        names: Option<Vec<(Option<String>, String)>>,
         deferred: bool,
     },
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// `names`: `None` for ALL.
 pub(super) async fn set_constraints(
     session: &mut Session,
-    names: Option<&[String]>,
+    names: Option<&[(Option<String>, String)]>,
     deferred: bool,
 ) -> SqlResult<()> {
     let in_block = session.txn.block != Block::None || session.routines.is_nested();
@@ -37,14 +37,25 @@ pub(super) async fn set_constraints(
 
 async fn deferrable_constraints(
     session: &mut Session,
-    names: &[String],
+    names: &[(Option<String>, String)],
     deferred: bool,
 ) -> SqlResult<Vec<u32>> {
     let catalog = session.catalog().await?;
     let mut found = Vec::new();
-    for name in names {
-        let tables = catalog.tables_of(session.database.oid);
-        let all: Vec<(u32, bool)> = tables.flat_map(|table| named(table, name, &catalog)).collect();
+    let database = session.database.oid;
+    for (schema, name) in names {
+        let searched = match schema {
+            Some(schema) => Vec::from_iter(catalog.schema_oid(database, schema)),
+            None => catalog.search_schemas(database, &session.effective.schemas),
+        };
+        let of_schema = |schema: Option<u32>| -> Vec<(u32, bool)> {
+            let tables = catalog.tables_of(database);
+            let tables = tables.filter(|table| schema.is_none_or(|own| own == table.schema));
+            tables.flat_map(|table| named(table, name, &catalog)).collect()
+        };
+        // Programs of earlier releases may name a constraint outside the search path.
+        let mut lists = searched.into_iter().map(Some).chain([None]).map(of_schema);
+        let all = lists.find(|own| !own.is_empty()).unwrap_or_default();
         if deferred && !all.is_empty() && all.iter().all(|(_, is_deferrable)| !*is_deferrable) {
             let message = format!("constraint \"{name}\" is not deferrable");
             return Err(SqlError::new("42809", message));

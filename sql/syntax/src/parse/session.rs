@@ -113,7 +113,12 @@ impl Parser<'_> {
         if self.accept_word("constraints") {
             let names = match self.accept_word("all") {
                 true => None,
-                false => Some(self.object_names()?.iter().map(|n| n.name().to_string()).collect()),
+                false => Some(
+                    self.object_names()?
+                        .iter()
+                        .map(|own| (own.schema().map(str::to_owned), own.name().to_owned()))
+                        .collect(),
+                ),
             };
             return match self.accept_one_of(&["deferred", "immediate"]) {
                 Some(which) => {
