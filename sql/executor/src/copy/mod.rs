@@ -20,6 +20,7 @@ pub use transfer::{CopyChunk, CopyFormat, CopyIn, CopyOut};
 use crate::dispatch::{Produced, run_rows};
 use crate::execution::ExecContext;
 use crate::projection::{passes, project};
+use crate::stream::RowStream;
 use crate::table_code::TableCode;
 use crate::write::lines::{self, KeyLines};
 use crate::write::{Effects, Modifier, Rules, Writer, volatile};
@@ -324,7 +325,7 @@ pub(crate) async fn begin_out(plan: &CopyPlan, ctx: &Arc<ExecContext>) -> SqlRes
     let types: Vec<ColumnType> = columns.iter().map(|c| c.ty.clone()).collect();
     let rows = match run_rows(&query.plan, query.tag, ctx).await? {
         Produced::Stream(rows) => rows,
-        Produced::Written(_) => return Err(SqlError::unsupported("COPY of a writing statement")),
+        Produced::Written(written) => RowStream::ready(written.rows).keeping(written.kept),
     };
     let has_names = types.iter().any(|ty| ty.ty.may_contain_reg());
     let mut encoder = Encoder::new(options_of(plan, ctx), names, types, (*ctx.types).clone());

@@ -26,6 +26,9 @@ type Shared = (u32, TableLockMode);
 pub(crate) fn mode_of_reading(plan: &Plan) -> TableLockMode {
     match plan {
         Plan::WithValues { body, .. } => mode_of_reading(body),
+        Plan::Copy(copy) if let CopyDirection::To { query } = &copy.direction => {
+            mode_of_reading(&query.plan)
+        }
         // FOR UPDATE and its kin.
         Plan::Oltp(_) | Plan::Query(_) | Plan::DeclareCursor(_) if plan.writes() => {
             TableLockMode::RowShare
@@ -67,13 +70,14 @@ fn add_plan(plan: &Plan, catalog: &Catalog, shared: &mut Vec<Shared>) {
             add_plan(body, catalog, shared);
         }
         Plan::WithValues { body, .. } => add_plan(body, catalog, shared),
-        Plan::Copy(copy) => {
-            if let CopyDirection::From(from) = &copy.direction {
+        Plan::Copy(copy) => match &copy.direction {
+            CopyDirection::From(from) => {
                 for table in catalog.partition_tree(from.table.oid) {
                     add_with_parents(table, |_| true, catalog, shared);
                 }
             }
-        }
+            CopyDirection::To { query } => add_plan(&query.plan, catalog, shared),
+        },
         Plan::Explain(explain) if explain.options.analyze => {
             add_plan(&explain.plan.plan, catalog, shared);
         }
