@@ -246,3 +246,29 @@ async fn portals_stay_in_a_failed_transaction() {
     a.run("rollback to s").await;
     assert_eq!(a.fetch(1).await, "2");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bound_query_does_not_see_later_writes_of_its_transaction() {
+    let queries = [
+        "select n from t where id < 3 order by id",
+        "select n from t where id < 3 and random() < 2 order by id",
+        "select a.n from t a join t b using (id) where id < 3 order by id",
+    ];
+    let writes = [
+        "update t set n = 0 where id = 1",
+        "delete from t where n < 4",
+        "do $$begin update t set n = 0; end$$",
+    ];
+    let (_server, mut a, _) = two_clients().await;
+    for sql in queries {
+        for write in writes {
+            a.run("begin").await;
+            let messages = [parse("", sql), bind("p", ""), bind("q", ""), sync()];
+            assert_eq!(shown(&a.0.ask(&messages.concat()).await), "");
+            assert_eq!(a.run(write).await, "", "{sql}; {write}");
+            assert_eq!(a.fetch(0).await, "1 2", "{sql}; {write}");
+            assert_eq!(a.run("fetch all from q").await, "1 2", "{sql}; {write}");
+            a.run("rollback").await;
+        }
+    }
+}

@@ -3,11 +3,13 @@
 //! Those that have a name are the session's, as its declared cursors are: FETCH, MOVE and CLOSE find both, and so do
 //! the protocol's Describe and Close.
 
+use crate::prepared::VersionedPlan;
 use crate::state::Session;
-use crate::state::portals::{Run, no_cursor};
+use crate::state::portals::{Portal, Run, no_cursor};
+use crate::state::transaction::Block;
 use executor::statement::Outcome;
 use executor::stream::RowStream;
-use plan::FetchPlan;
+use plan::{FetchPlan, Plan};
 use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult};
@@ -43,15 +45,7 @@ pub(super) async fn fetch_from_portal(
     if portal.prepared.columns.is_none() || matches!(portal.run, Run::Failed) {
         return Err(SqlError::new("55000", format!("portal \"{name}\" cannot be run")));
     }
-    if let Run::Ready(values) = &mut portal.run {
-        let values = std::mem::take(values);
-        session.fetch_at_first(&portal.prepared, wanted);
-        let outcome = Box::pin(session.execute_prepared(&portal.prepared, values)).await?;
-        let Outcome::Rows { columns, rows } = outcome else {
-            return Err(SqlError::internal("a statement with columns has no rows"));
-        };
-        portal.run = Run::rows(columns, rows);
-    }
+    start(session, &mut portal, wanted).await?;
     let (fetched, kept) = match &mut portal.run {
         Run::Rows { rows, .. } => {
             let rows = rows.get_mut();
@@ -73,6 +67,47 @@ pub(super) async fn fetch_from_portal(
     };
     session.portals.put_back(name, portal);
     Ok(outcome)
+}
+
+/// A query shows the rows as they were when it was bound. So those that have not begun do so before `plan` may write.
+pub(crate) async fn start_queries_before(
+    session: &mut Session,
+    plan: &VersionedPlan,
+) -> SqlResult<()> {
+    let own = &plan.planned.plan;
+    let may_write =
+        own.writes() || plan.calls_routines || matches!(own, Plan::Call(_) | Plan::Do(_));
+    if !may_write || session.txn.block == Block::None || session.routines.is_nested() {
+        return Ok(());
+    }
+    let names = Vec::from_iter(session.portals.unstarted_queries().map(str::to_owned));
+    // They are all taken out first, or else each that calls a routine would start the next within itself.
+    let taken = |name: String| session.portals.take(&name).map(|portal| (name, portal));
+    let portals = Vec::from_iter(names.into_iter().filter_map(taken));
+    let asked = (std::mem::take(&mut session.tells_columns), session.first_part);
+    let mut result = Ok(());
+    for (name, mut portal) in portals {
+        if result.is_ok() {
+            result = start(session, &mut portal, 0).await;
+        }
+        session.portals.put_back(&name, portal);
+    }
+    (session.tells_columns, session.first_part) = asked;
+    result
+}
+
+/// Executes the query of `portal`, unless it has begun. `wanted`: the rows that are fetched now.
+async fn start(session: &mut Session, portal: &mut Portal, wanted: usize) -> SqlResult<()> {
+    let Run::Ready(values) = &mut portal.run else { return Ok(()) };
+    let values = std::mem::take(values);
+    portal.run = Run::Failed;
+    session.fetch_at_first(&portal.prepared, wanted);
+    let outcome = Box::pin(session.execute_prepared(&portal.prepared, values)).await?;
+    let Outcome::Rows { columns, rows } = outcome else {
+        return Err(SqlError::internal("a statement with columns has no rows"));
+    };
+    portal.run = Run::rows(columns, rows);
+    Ok(())
 }
 
 async fn read(

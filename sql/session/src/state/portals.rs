@@ -10,6 +10,7 @@ use executor::current_rows::CurrentRow;
 use executor::statement::Outcome;
 use executor::stream::{ColumnDesc, RowStream, Tables};
 use parking_lot::Mutex;
+use plan::Plan;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -43,6 +44,17 @@ impl Portals {
 
     pub fn get(&self, name: &str) -> Option<&Portal> {
         self.named.get(name)
+    }
+
+    /// The names of the bound queries that have not begun, and that only read.
+    pub(crate) fn unstarted_queries(&self) -> impl Iterator<Item = &str> {
+        let is_unstarted = |portal: &Portal| {
+            let plan = &portal.prepared.plan().planned.plan;
+            matches!(portal.run, Run::Ready(_))
+                && matches!(plan, Plan::Oltp(_) | Plan::Query(_) | Plan::WithValues { .. })
+                && !plan.writes()
+        };
+        self.named.iter().filter(move |(_, portal)| is_unstarted(portal)).map(|(name, _)| &**name)
     }
 
     /// Takes it out of the session while it runs.

@@ -34,7 +34,7 @@ mod retry;
 mod unavailable;
 
 use crate::commands::jobs::job_command;
-use crate::commands::{command, cursor, ranges};
+use crate::commands::{command, cursor, portal, ranges};
 use crate::ddl::schema_locks::{self, Source};
 use crate::ddl::{event_triggers, online_index, schema};
 use crate::planning::{self, describe};
@@ -169,6 +169,9 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if let Some(error) = &plan.planned.failure {
             return Err(error.clone());
+        }
+        if self.portals.unstarted_queries().next().is_some() {
+            Box::pin(portal::start_queries_before(self, plan)).await?;
         }
         suspended::read_before_writes(self, plan).await?;
         let columns = &prepared.columns;

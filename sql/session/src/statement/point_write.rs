@@ -48,6 +48,7 @@ impl Session {
             || self.txn.replication == Some(ReplicationMode::Provisional)
             || is_first && !self.txn.savepoints.is_empty()
             || self.open_stream.is_some()
+            || self.portals.unstarted_queries().next().is_some()
             || write.statement.deletes() && !self.core.current_rows.is_empty()
             || !self.causal.dots.is_empty()
             || params.len() != prepared.param_types.len()
