@@ -326,7 +326,7 @@ fn constraint_text(
             key_text(word, table, index)
         }
         ConstraintKind::Check(check) if check.is_not_null => {
-            format!("NOT NULL {}", quote_identifier(&table.column(*check.columns.first()?)?.name))
+            not_null_text(table.column(*check.columns.first()?)?)
         }
         ConstraintKind::Check(check) => {
             let condition = names.over_row(catalog, Some(table), &check.sql, pretty);
@@ -551,7 +551,16 @@ fn not_null_definition(catalog: &Catalog, database: Oid, oid: Oid) -> Option<Str
     let column = holders
         .filter_map(|table| catalog.table(table).filter(|own| own.database == database))
         .find_map(|table| table.column(id).filter(|own| own.not_null))?;
-    Some(format!("NOT NULL {}", quote_identifier(&column.name)))
+    Some(not_null_text(column))
+}
+
+fn not_null_text(column: &crate::ColumnDescriptor) -> String {
+    let is_own = column.not_null_scope == crate::NotNullScope::NoInherit;
+    format!(
+        "NOT NULL {}{}",
+        quote_identifier(&column.name),
+        if is_own { " NO INHERIT" } else { "" }
+    )
 }
 
 impl Names<'_> {

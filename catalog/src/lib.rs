@@ -80,6 +80,7 @@ pub use descriptor::database::{
     SchemaDescriptor,
 };
 pub use descriptor::index_method::{self, IndexKind};
+pub use descriptor::not_null::{NotNull, NotNullScope};
 pub use descriptor::object_key::ObjectKey;
 pub use descriptor::relation::{
     self, Dependency, Materialized, Relation, SequenceDescriptor, ViewColumn, ViewDescriptor,
@@ -87,7 +88,7 @@ pub use descriptor::relation::{
 pub use descriptor::table::{
     self, CheckConstraint, ColumnDescriptor, ColumnId, ConstraintDescriptor, ConstraintKind,
     ExclusionOperator, ForeignKey, Generated, Identity, IndexColumn, IndexDescriptor,
-    IndexExpression, IndexId, IndexState, RowKey, TableDescriptor, TemporalKey,
+    IndexExpression, IndexId, IndexState, OfType, RowKey, TableDescriptor, TemporalKey,
 };
 pub use descriptor::table_options::TableOptions;
 pub use descriptor::{

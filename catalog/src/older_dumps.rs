@@ -41,6 +41,7 @@ fn keeps_table(table: &TableDescriptor) -> bool {
         own.generated.as_ref().is_none_or(|own| !own.is_virtual)
             && (is_child || own.not_null_name.as_ref().is_none_or(|name| *name == usual()))
             && table.invalid_not_null(own.id).is_none()
+            && own.not_null_scope != crate::NotNullScope::NoInherit
     }) && table.indexes.iter().all(|own| own.temporal.is_none())
         && table.constraints.iter().all(|own| own.kind.is_enforced())
 }

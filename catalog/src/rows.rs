@@ -429,6 +429,7 @@ impl TableDescriptor {
             identity: None,
             default_sequences: Vec::new(),
             not_null_name: None,
+            not_null_scope: crate::NotNullScope::Plain,
             collation: None,
             ty,
         });

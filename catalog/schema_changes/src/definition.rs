@@ -2,9 +2,10 @@
 
 use catalog::{
     BoundSql, ColumnDescriptor, ColumnId, Dependency, ExclusionOperator, IndexColumn, Materialized,
-    Oid, TableDescriptor, TemporalKey, ViewColumn,
+    NotNullScope, Oid, TableDescriptor, TemporalKey, ViewColumn,
 };
 use datum::{ColumnType, Datum, SqlType};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::schema::{
     ForeignKeyAction, ForeignKeyMatch, OnCommit, PartitionBound, PartitionStrategy, ViewOptions,
 };
@@ -19,8 +20,10 @@ pub struct NewTable {
     /// Besides those of keys; their `table` does not count.
     pub indexes: Vec<NewIndex>,
     pub checks: Vec<NewCheck>,
-    /// The table constraints NOT NULL: each column, and the constraint's name.
-    pub not_nulls: Vec<(String, Option<String>)>,
+    /// Those that are table constraints.
+    pub not_nulls: Vec<NewNotNull>,
+    /// `columns` are then its attributes.
+    pub of_type: Option<ColumnType>,
     /// `referenced_table` zero means the table being created.
     pub foreign_keys: Vec<NewForeignKey>,
     /// Without the expiry expression.
@@ -67,6 +70,8 @@ pub struct NewColumn {
     pub ty: ColumnType,
     pub not_null: bool,
     pub not_null_name: Option<String>,
+    pub not_null_scope: NotNullScope,
+    pub inherits_not_null: bool,
     /// SQL text. Sequences in `nextval('name')` are found and recorded here, not by the caller.
     pub default: Option<BoundSql>,
     /// For ADD COLUMN: what existing rows read as, if the default is a constant.
@@ -85,6 +90,8 @@ impl NewColumn {
             ty,
             not_null: false,
             not_null_name: None,
+            not_null_scope: NotNullScope::Plain,
+            inherits_not_null: false,
             is_virtual: false,
             default: None,
             missing: None,
@@ -97,8 +104,11 @@ impl NewColumn {
     /// The columns that a partition or a child gets from `parent`. As in PostgreSQL 15, it does not get their identity.
     pub fn inherited(parent: &TableDescriptor) -> Vec<Self> {
         let inherit = |column: &ColumnDescriptor| Self {
-            not_null: column.not_null,
-            not_null_name: parent.not_null_name(column),
+            not_null: parent.passes_not_null(&column.name),
+            inherits_not_null: parent.passes_not_null(&column.name),
+            not_null_name: (parent.not_null_of(&column.name))
+                .filter(|own| own.scope != NotNullScope::NoInherit)
+                .map(|own| own.name),
             is_virtual: column.is_virtual(),
             default: column.default.clone(),
             generated: column.generated.as_ref().map(|own| {
@@ -110,6 +120,62 @@ impl NewColumn {
         };
         parent.columns.iter().map(inherit).collect()
     }
+
+    /// Adds a NOT NULL that the statement states, or that a key or a sequence implies.
+    ///
+    /// # Errors
+    /// 42804 or 42601 if NO INHERIT conflicts with an inherited or an earlier one.
+    pub fn declare_not_null(&mut self, name: Option<String>, no_inherit: bool) -> SqlResult<()> {
+        let column = &self.name;
+        if no_inherit && self.inherits_not_null {
+            let message =
+                format!("cannot define not-null constraint with NO INHERIT on column \"{column}\"");
+            return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
+        }
+        if self.not_null && no_inherit != (self.not_null_scope == NotNullScope::NoInherit) {
+            return Err(SqlError::syntax(format!(
+                "conflicting NO INHERIT declarations for not-null constraints on column \"{column}\""
+            )));
+        }
+        self.not_null_name = name.or_else(|| self.declared_not_null_name().map(str::to_owned));
+        self.not_null = true;
+        self.not_null_scope = match (no_inherit, self.inherits_not_null) {
+            (true, _) => NotNullScope::NoInherit,
+            (false, true) => NotNullScope::Declared,
+            (false, false) => NotNullScope::Plain,
+        };
+        Ok(())
+    }
+
+    /// Whether a child may give this inherited column a default, or a generation expression that is virtual or not.
+    ///
+    /// # Errors
+    /// 42611.
+    pub fn check_override(&self, has_default: bool, is_virtual: Option<bool>) -> SqlResult<()> {
+        let what = match is_virtual {
+            _ if self.generated.is_none() => return Ok(()),
+            _ if has_default => "but specifies default",
+            Some(is_virtual) if is_virtual != self.is_virtual => "of different kind",
+            _ => return Ok(()),
+        };
+        let message = format!("column \"{}\" inherits from generated column {what}", self.name);
+        Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message))
+    }
+
+    /// `None` also if the name is a parent's.
+    pub(crate) fn declared_not_null_name(&self) -> Option<&str> {
+        let is_declared = !self.inherits_not_null || self.not_null_scope != NotNullScope::Plain;
+        self.not_null_name.as_deref().filter(|_| is_declared)
+    }
+}
+
+/// `[CONSTRAINT name] NOT NULL column`.
+#[derive(Clone, Debug, Default)]
+pub struct NewNotNull {
+    pub column: String,
+    pub name: Option<String>,
+    pub not_valid: bool,
+    pub no_inherit: bool,
 }
 
 /// A column that owns a sequence. Both imply NOT NULL.

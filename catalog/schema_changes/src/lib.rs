@@ -66,7 +66,7 @@ pub use change::{CatalogChange, CatalogNotice, CatalogUpdate, Rewrite, Validatio
 pub use collation::CollationChange;
 pub use definition::{
     AutoIncrement, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
-    NewInheritance, NewKeyConstraint, NewPartitionKey, NewSequence, NewTable, NewView,
+    NewInheritance, NewKeyConstraint, NewNotNull, NewPartitionKey, NewSequence, NewTable, NewView,
     SequenceOptions,
 };
 pub use dependency::Address;

@@ -30,12 +30,16 @@ pub fn run_on_commit(
         &session_layer::tables_with(&change.catalog, OnCommit::Drop),
         DropBehavior::Cascade,
     )?;
-    let emptied = session_layer::tables_with(&change.catalog, OnCommit::DeleteRows);
-    if !emptied
-        .iter()
-        .filter_map(|oid| change.catalog.table(*oid))
-        .any(|table| is_written(table.id))
-    {
+    let mut emptied = session_layer::tables_with(&change.catalog, OnCommit::DeleteRows);
+    // Each partition has its own ON COMMIT.
+    emptied.retain(|oid| change.catalog.table(*oid).is_some_and(|own| !own.is_partitioned()));
+    let mut keys = emptied.iter().flat_map(|oid| change.catalog.referenced_by(*oid));
+    let is_referenced = keys.any(|(holder, _, key)| {
+        !key.not_enforced && !holder.is_partitioned() && !emptied.contains(&holder.oid)
+    });
+    drop(keys);
+    let mut tables = emptied.iter().filter_map(|oid| change.catalog.table(*oid));
+    if !is_referenced && !tables.any(|table| is_written(table.id)) {
         return Ok(());
     }
     table::truncate(change, &emptied, false, false).map_err(|mut error| {

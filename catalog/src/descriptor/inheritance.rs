@@ -52,7 +52,9 @@ impl TableDescriptor {
     pub fn passes_on(&self, member: Member<'_>) -> bool {
         match member {
             Member::Column(name) => self.column_named(name).is_some(),
-            Member::Check(name) => self.check_named(name).is_some_and(|(_, own)| !own.no_inherit),
+            Member::Check(name) => {
+                self.check_named(name).is_some_and(|(_, own)| !own.no_inherit && !own.is_not_null)
+            }
         }
     }
 

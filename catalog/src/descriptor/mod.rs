@@ -13,6 +13,7 @@ pub mod expiry;
 pub mod extension;
 pub mod index_method;
 pub mod inheritance;
+pub mod not_null;
 pub(crate) mod object_key;
 pub mod operator;
 pub mod partition;

@@ -6,12 +6,12 @@
 
 use super::collation::KeyCollation;
 use super::inheritance::Inheritance;
+use super::not_null::NotNullScope;
 use super::partition::{PartitionKey, PartitionOf};
 use super::policy::RowSecurity;
 use super::publication::Publishing;
 use super::statistics_object::StatisticsObject;
 use super::trigger::TriggerDescriptor;
-use crate::naming::free_name;
 use crate::{BoundSql, IndexKind, Materialized, Oid, TableOptions};
 use core_domain::TableId;
 use datum::{ColumnType, SqlType};
@@ -78,7 +78,14 @@ pub struct TableDescriptor {
     pub inheritance: Inheritance,
     #[serde(default, skip_serializing_if = "is_default")]
     pub publishing: Publishing,
+    /// Of a typed table. From format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of_type: Option<OfType>,
 }
+
+/// The composite type whose attributes are the columns of a table.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfType(#[serde(with = "column_type_serde")] pub ColumnType);
 
 datum::thread_safe!(TableDescriptor);
 
@@ -115,6 +122,9 @@ pub struct ColumnDescriptor {
     /// The name that a statement gave to its NOT NULL constraint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_null_name: Option<String>,
+    /// From format 9.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub not_null_scope: NotNullScope,
 }
 
 /// GENERATED ALWAYS AS (sql).
@@ -453,6 +463,7 @@ impl TableDescriptor {
                 default_sequences: Vec::new(),
                 collation: None,
                 not_null_name: None,
+                not_null_scope: crate::NotNullScope::Plain,
             },
         ));
         for own in table.indexes.iter_mut().filter(|own| own.id == index.id) {
@@ -477,7 +488,8 @@ impl TableDescriptor {
         let keys = self.indexes.iter().flat_map(|index| &index.expressions).map(|key| &key.ty);
         let parts =
             self.partition_key_parts().iter().filter_map(|part| Some(&part.expression()?.ty));
-        self.columns.iter().map(|column| &column.ty).chain(keys).chain(parts)
+        let of = self.of_type.iter().map(|own| &own.0);
+        self.columns.iter().map(|column| &column.ty).chain(keys).chain(parts).chain(of)
     }
 
     pub fn types_mut(&mut self) -> impl Iterator<Item = &mut ColumnType> {
@@ -485,7 +497,8 @@ impl TableDescriptor {
             self.indexes.iter_mut().flat_map(|index| &mut index.expressions).map(|key| &mut key.ty);
         let parts = self.partition_key.iter_mut().flat_map(|key| &mut key.parts);
         let parts = parts.filter_map(|part| Some(&mut part.expression_mut()?.ty));
-        self.columns.iter_mut().map(|column| &mut column.ty).chain(keys).chain(parts)
+        let of = self.of_type.iter_mut().map(|own| &mut own.0);
+        self.columns.iter_mut().map(|column| &mut column.ty).chain(keys).chain(parts).chain(of)
     }
 
     pub fn index(&self, oid: Oid) -> Option<&IndexDescriptor> {
@@ -535,34 +548,6 @@ impl TableDescriptor {
         &self,
     ) -> impl Iterator<Item = (&ConstraintDescriptor, &ForeignKey)> {
         self.foreign_keys().filter(|(_, key)| !key.not_enforced)
-    }
-
-    /// The name of a column's NOT NULL constraint, if it has one.
-    pub fn not_null_name(&self, column: &ColumnDescriptor) -> Option<String> {
-        let is_taken = |name: &str| {
-            self.constraint_named(name).is_some()
-                || self.columns.iter().any(|own| own.not_null_name.as_deref() == Some(name))
-        };
-        let chosen = || free_name(&self.name, &column.name, "not_null", is_taken);
-        column.not_null.then(|| column.not_null_name.clone().unwrap_or_else(chosen))
-    }
-
-    /// The NOT NULL constraint of `column` that is NOT VALID, if it has one.
-    pub fn invalid_not_null(&self, column: ColumnId) -> Option<&ConstraintDescriptor> {
-        let mut checks = self.checks();
-        checks.find(|(_, own)| own.is_not_null && own.columns == [column]).map(|(own, _)| own)
-    }
-
-    /// The ordinal of the column that the constraint `name` is such a constraint of.
-    pub fn invalid_not_null_named(&self, name: &str) -> Option<usize> {
-        let (_, check) =
-            self.checks().find(|(own, check)| check.is_not_null && own.name == name)?;
-        self.ordinal(*check.columns.first()?)
-    }
-
-    /// The column whose NOT NULL constraint has this name.
-    pub fn not_null_named(&self, name: &str) -> Option<&ColumnDescriptor> {
-        self.columns.iter().find(|own| self.not_null_name(own).as_deref() == Some(name))
     }
 }
 

@@ -41,6 +41,14 @@ impl Catalog {
         (table.inheritance.columns, table.inheritance.checks) = (columns, checks);
     }
 
+    /// How many direct parents give `table` the NOT NULL of `column`.
+    pub fn not_null_parents(&self, table: &TableDescriptor, column: &str) -> usize {
+        let parents = table.inheritance.parents.iter().copied().chain(table.parent());
+        parents
+            .filter(|oid| self.table(*oid).is_some_and(|own| own.passes_not_null(column)))
+            .count()
+    }
+
     /// The direct parents from which `table` inherits the member.
     pub fn parents_with<'a>(
         &'a self,

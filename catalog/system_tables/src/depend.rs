@@ -336,6 +336,7 @@ fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
         }
     }
     for table in context.tables(catalog) {
+        edges.extend(table.of_type.as_ref().and_then(|own| uses(relation(table.oid, 0), &own.0)));
         edges.extend(
             table.columns.iter().filter_map(|c| uses(relation(table.oid, c.id.0.into()), &c.ty)),
         );

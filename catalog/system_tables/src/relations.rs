@@ -104,6 +104,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
             .put("relhasindex", stored.is_some_and(|t| !t.indexes.is_empty()))
             .put("relnatts", natts)
             .put("relchecks", stored.map_or(0, |t| t.checks().count() as i16))
+            .put("reloftype", stored.and_then(|t| t.of_type.as_ref()).map_or(0, |own| own.0.oid()))
             .put("relhastriggers", triggers::has_triggers(catalog, oid))
             .put(
                 "relhassubclass",

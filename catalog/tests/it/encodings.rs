@@ -152,6 +152,7 @@ impl Table {
             options: catalog::TableOptions::default(),
             version: 1,
             row_id_min: 0,
+            of_type: None,
         });
         for column in columns {
             self.add(column, None)?;
@@ -183,6 +184,7 @@ impl Table {
             identity: None,
             default_sequences: Vec::new(),
             not_null_name: None,
+            not_null_scope: catalog::NotNullScope::Plain,
             collation: None,
         });
         Ok(String::new())

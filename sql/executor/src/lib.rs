@@ -56,7 +56,7 @@ pub mod dispatch;
 pub mod displaced;
 pub mod distribution;
 pub mod execution;
-mod explain;
+pub mod explain;
 pub mod hits;
 #[cfg(test)]
 #[path = "../../../crates/query/tests/it/support/mod.rs"]

@@ -38,6 +38,14 @@ pub enum TxnPlan {
     },
 }
 
+/// The rest of a CREATE TABLE AS EXECUTE.
+#[derive(Clone, Debug)]
+pub struct ExecuteInto {
+    /// The statement's text up to EXECUTE.
+    pub before: String,
+    pub with_data: bool,
+}
+
 /// What BEGIN and SET TRANSACTION say; `None` where they are silent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TxnModes {

@@ -88,7 +88,9 @@ fn users(
         let indexes =
             table.indexes.iter().filter(|index| index.expressions.iter().any(|key| is_it(&key.ty)));
         indexes.for_each(|index| add(index_owner(catalog, index.oid)));
-        if table.partition_key_parts().iter().any(|part| is_it(part.ty(table))) {
+        if table.partition_key_parts().iter().any(|part| is_it(part.ty(table)))
+            || table.of_type.as_ref().is_some_and(|own| is_it(&own.0))
+        {
             add(Object::Relation(table.oid));
         }
     }

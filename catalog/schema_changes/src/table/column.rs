@@ -35,7 +35,9 @@ pub fn add_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Res
     let column = super::append_column(change, table, new.clone())?;
     let added = find(&*change.table(table)?, &new.name)?.clone();
     change.added_columns.push((table, added));
+    let name = new.name.clone();
     add_column_to_covered(change, table, new)?;
+    not_null::pass_on(change, table, &name)?;
     if computed {
         let mut edited = change.edit_table(table)?;
         change.rewrite(&mut edited)?;
@@ -51,7 +53,10 @@ fn add_column_to_covered(change: &mut CatalogChange, table: Oid, mut new: NewCol
     let is_identity = matches!(new.auto.take(), Some(AutoIncrement::Identity { .. }));
     // Partitions share the sequence of a SERIAL column.
     let added = find(&*change.table(table)?, &new.name)?.clone();
-    (new.default, new.not_null) = (added.default, added.not_null);
+    let own = change.table(table)?;
+    (new.default, new.not_null) = (added.default, own.passes_not_null(&new.name));
+    new.not_null_name = own.not_null_of(&new.name).filter(|_| new.not_null).map(|own| own.name);
+    new.not_null_scope = catalog::NotNullScope::Plain;
     let is_shared = change.is_version_18() && change.table(table)?.is_partitioned();
     if is_identity && !is_shared && change.catalog.table_tree(table).len() > 1 {
         let message = "cannot recursively add identity column to table that has child tables";
@@ -145,70 +150,6 @@ pub fn set_default(
     partition::in_covered(change, table, |change, own| set_default(change, own, column, default))
 }
 
-/// SET NOT NULL; existing rows are to be checked.
-pub fn set_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
-    let (mut was, name) = (true, not_null::take_invalid_not_null(change, table, column)?);
-    let name = name.or(not_null::other_name(&*change.table(table)?, column));
-    let id = edit_column(change, table, column, |column, _| {
-        was = column.not_null;
-        column.not_null_name = column.not_null_name.take().or(name);
-        column.not_null = true;
-        Ok(())
-    })?;
-    if !was {
-        change.update.validations.push(Validation::NotNull { table, column: id });
-    }
-    if change
-        .catalog
-        .partitions_of(table)
-        .any(|own| find(own, column).is_ok_and(|own| !own.not_null))
-    {
-        partition::refuse_only(change, table, "constraint must be added to child tables too")?;
-    }
-    partition::in_covered(change, table, |change, own| set_not_null(change, own, column))
-}
-
-pub fn drop_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
-    let edited = change.edit_table(table)?;
-    let id = find(&edited, column)?.id;
-    partition::refuse_only(
-        change,
-        table,
-        "cannot remove constraint from only the partitioned table when partitions exist",
-    )?;
-    let requiring =
-        change.catalog.ancestors(table).find(|own| find(own, column).is_ok_and(|own| own.not_null));
-    partition::refuse_inherited(
-        change,
-        requiring.map(|own| own.oid),
-        format!("column \"{column}\" is marked NOT NULL in parent table"),
-    )?;
-    not_null::refuse_dropping_inherited(change, &edited, column)?;
-    not_null::take_invalid_not_null(change, table, column)?;
-    let primary = edited.indexes.iter().find(|index| index.is_declared_primary());
-    if primary.is_some_and(|i| i.columns.iter().any(|c| c.column == id)) {
-        let what = format!("column \"{column}\" is in a primary key");
-        return Err(SqlError::new("42P16", what));
-    }
-    if edited.replica_identity_index().is_some_and(|index| index.key_columns().any(|own| own == id))
-    {
-        let what = format!("column \"{column}\" is in index used as replica identity");
-        return Err(SqlError::new("42P16", what));
-    }
-    edit_column(change, table, column, |column, relation| {
-        if column.identity.is_some() {
-            let what = format!(
-                "column \"{}\" of relation \"{relation}\" is an identity column",
-                column.name
-            );
-            return Err(SqlError::new("42601", what));
-        }
-        (column.not_null, column.not_null_name) = (false, None);
-        Ok(())
-    })?;
-    partition::in_covered(change, table, |change, own| drop_not_null(change, own, column))
-}
-
 /// ALTER COLUMN TYPE. `default` is the default converted to the new type, if there is one; `computes`: USING gives
 /// the rows new values. Answers whether rows must be converted; then `rewrites` has the table, and foreign keys over
 /// the column are to be checked.
@@ -289,8 +230,7 @@ fn rewrite_column(change: &mut CatalogChange, table: Oid, id: ColumnId) -> Resul
 /// SET EXPRESSION. `uses` names the columns that `sql` reads.
 ///
 /// # Errors
-/// 55000 if the column is not generated, 42P17 if it would read one that is, 0A000 if its expression would differ
-/// from that of a parent or a child.
+/// 55000 if the column is not generated, 42P17 if it would read one that is.
 pub fn set_expression(
     change: &mut CatalogChange,
     table: Oid,
@@ -314,9 +254,6 @@ pub fn set_expression(
             return Err(SqlError::new("42P17", what));
         }
     }
-    if !change.is_recursing && shares_expression(change, &current, column) {
-        return Err(SqlError::unsupported("SET EXPRESSION on a part of a table hierarchy"));
-    }
     partition::in_covered(change, table, |change, own| {
         set_expression(change, own, column, sql, uses)
     })?;
@@ -327,19 +264,6 @@ pub fn set_expression(
         Ok(())
     })?;
     rewrite_column(change, table, id)
-}
-
-/// Whether a table that the statement does not reach must have the same expression for `column`.
-fn shares_expression(change: &CatalogChange, table: &TableDescriptor, column: &str) -> bool {
-    let tree = change.catalog.table_tree(table.oid);
-    let is_outside = |oid: &Oid| tree.iter().all(|own| own.oid != *oid);
-    let parents = tree.iter().flat_map(|own| own.inheritance.parents.iter().copied());
-    let mut outside = parents
-        .filter(is_outside)
-        .chain(table.parent())
-        .filter_map(|oid| change.catalog.table(oid));
-    (change.is_only && tree.len() > 1)
-        || outside.any(|own| find(own, column).is_ok_and(|own| own.generated.is_some()))
 }
 
 /// Views, policies, triggers and standard bodies were checked against the column's present type.

@@ -1,7 +1,7 @@
 //! PRIMARY KEY, UNIQUE, EXCLUDE and CHECK constraints.
 
 use super::partition::{self, clones};
-use super::{column, inheritance, key_equality, not_null};
+use super::{inheritance, key_equality, not_null};
 use crate::dependency::Object;
 use crate::{
     CatalogChange, DropBehavior, NewCheck, NewExclusion, NewIndex, NewKeyConstraint, Validation,
@@ -58,7 +58,7 @@ pub(super) fn attach_primary_key(
     let columns = key_columns(&edited, &new.columns, "primary key")?;
     let include = key_columns(&edited, &new.include, "primary key")?;
     let name = key_name(change, &edited, &new, "")?;
-    new.columns.iter().try_for_each(|column| column::set_not_null(change, table, column))?;
+    new.columns.iter().try_for_each(|column| not_null::require_for_key(change, table, column))?;
     let mut edited = change.edit_table(table)?;
     if placement == PrimaryKeyPlacement::Rewrite {
         change.rewrite(&mut edited)?;
@@ -121,7 +121,10 @@ pub fn add_exclusion(change: &mut CatalogChange, table: Oid, new: NewExclusion) 
     if new.temporal == Some(TemporalKey::Primary) {
         let own = change.table(table)?;
         expect_no_primary_key(&own)?;
-        index.columns.iter().try_for_each(|key| column::set_not_null(change, table, &key.name))?;
+        index
+            .columns
+            .iter()
+            .try_for_each(|key| not_null::require_for_key(change, table, &key.name))?;
         index.name.get_or_insert_with(|| {
             super::free_relation_name(change, own.schema, &own.name, "", "pkey")
         });
@@ -171,22 +174,15 @@ pub fn add_unique_using_index(
         false => ConstraintKind::Unique { index },
     };
     if primary {
-        require_deferral(change, &new)?;
+        require_deferral(change, new)?;
         let own = change.table(table)?;
-        for column in columns.iter().filter(|id| own.invalid_not_null(**id).is_some()) {
-            column::set_not_null(change, table, own.column(*column).map_or("", |own| &own.name))?;
+        expect_no_primary_key(&own)?;
+        for column in columns.iter().filter_map(|id| own.column(*id)) {
+            not_null::require_for_key(change, table, &column.name)?;
         }
         let mut edited = change.edit_table(table)?;
-        expect_no_primary_key(&edited)?;
         for index_of in edited.indexes.iter_mut().filter(|i| i.oid == index) {
             index_of.primary = true;
-        }
-        for id in columns {
-            let at = edited.ordinal(id).expect("index columns are live");
-            if !edited.columns[at].not_null {
-                edited.columns[at].not_null = true;
-                change.update.validations.push(Validation::NotNull { table, column: id });
-            }
         }
         change.put_table(edited);
     }
@@ -245,7 +241,7 @@ pub fn add_check(change: &mut CatalogChange, table: Oid, new: NewCheck) -> Resul
 pub fn validate_constraint(change: &mut CatalogChange, table: Oid, name: &str) -> Result<()> {
     let mut edited = change.edit_table(table)?;
     if let Some(ordinal) = edited.invalid_not_null_named(name) {
-        return column::set_not_null(change, table, &edited.columns[ordinal].name);
+        return not_null::validate(change, table, &edited.columns[ordinal].name);
     }
     match edited.constraint_named(name) {
         Some(found) if !found.kind.is_enforced() => {
@@ -462,7 +458,10 @@ fn key_name(
         }
         None => {
             let label = if parts.is_empty() { "pkey" } else { "key" };
-            Ok(super::free_relation_name(change, table.schema, &table.name, parts, label))
+            Ok(free_name(&table.name, parts, label, |name| {
+                change.catalog.relation(table.schema, name).is_some()
+                    || table.constraint_named(name).is_some()
+            }))
         }
     }
 }
@@ -507,11 +506,11 @@ fn expect_fit_for_key(table: &TableDescriptor, index: &IndexDescriptor) -> Resul
 }
 
 pub(super) fn expect_free_constraint(table: &TableDescriptor, name: &str) -> Result<()> {
-    table.constraint_named(name).map_or(Ok(()), |_| Err(constraint_exists(table, name)))
+    table.constraint_named(name).map_or(Ok(()), |_| Err(constraint_exists(&table.name, name)))
 }
 
-pub(super) fn constraint_exists(table: &TableDescriptor, name: &str) -> SqlError {
-    let what = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+pub(super) fn constraint_exists(table: &str, name: &str) -> SqlError {
+    let what = format!("constraint \"{name}\" for relation \"{table}\" already exists");
     SqlError::new("42710", what)
 }
 

@@ -3,14 +3,15 @@
 //! The rules are those of <https://www.postgresql.org/docs/15/ddl-inherit.html>.
 
 use super::partition::checks::{check_column, check_constraints};
-use super::{column, constraint, partition};
+use super::{column, constraint, not_null, partition};
 use crate::dependency::Object;
 use crate::{CatalogChange, DropBehavior, NewColumn, NewTable, Validation, describe, removal};
 use catalog::collation::column_collation;
 use catalog::inheritance::{Inheritance, Member};
 use catalog::temporary::is_temporary;
 use catalog::{
-    CheckConstraint, ConstraintDescriptor, ConstraintKind, Oid, Result, TableDescriptor,
+    CheckConstraint, ConstraintDescriptor, ConstraintKind, NotNullScope, Oid, Result,
+    TableDescriptor,
 };
 use sql_error::{SqlError, sqlstate};
 use std::collections::BTreeSet;
@@ -23,11 +24,12 @@ const LEVELS_MAX: usize = 32;
 /// # Errors
 /// 42804 if it does not, 42P07 for a repeated or circular link, 42809 for a table that cannot take part.
 pub fn inherit(change: &mut CatalogChange, table: Oid, parent: Oid) -> Result<()> {
+    not_null::declare_all(change, table)?;
     link_child(change, table, parent)?;
     let (own, above) = (change.table(table)?, change.table(parent)?);
-    above.columns.iter().try_for_each(|column| check_column(column, &own))?;
+    above.columns.iter().try_for_each(|column| check_column(&above, column, &own))?;
     check_constraints(&above, &own)?;
-    let mut inherited = above.checks().filter(|(_, check)| !check.no_inherit);
+    let mut inherited = above.checks().filter(|(own, _)| above.passes_on(Member::Check(&own.name)));
     inherited.try_for_each(|(wanted, _)| match own.check_named(&wanted.name) {
         Some((found, _)) => expect_as_valid(found, wanted, &own),
         None => Ok(()),
@@ -92,14 +94,16 @@ pub(super) fn merge_inherited_columns(
         let has_default = column.default.is_some()
             || column.auto.is_some()
             || new.inherits.null_defaults.contains(&name);
-        if has_default {
+        if has_default || column.generated.is_some() {
             conflicts.remove(&name);
         }
         merged[at] = merge_declared(&merged[at], column, has_default)?;
         undeclared.retain(|own| *own != name);
     }
     if let Some(name) = conflicts.first() {
-        let message = format!("column \"{name}\" inherits conflicting default values");
+        let is_generated = merged.iter().any(|own| own.name == *name && own.generated.is_some());
+        let what = if is_generated { "generation expressions" } else { "default values" };
+        let message = format!("column \"{name}\" inherits conflicting {what}");
         return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message)
             .with_hint("To resolve the conflict, specify a default explicitly."));
     }
@@ -257,7 +261,9 @@ fn constrain_child(
     wanted: &ConstraintDescriptor,
     child: Oid,
 ) -> Result<()> {
-    let ConstraintKind::Check(check @ CheckConstraint { no_inherit: false, .. }) = &wanted.kind
+    let ConstraintKind::Check(
+        check @ CheckConstraint { no_inherit: false, is_not_null: false, .. },
+    ) = &wanted.kind
     else {
         return Ok(());
     };
@@ -391,6 +397,8 @@ fn expect_fit(table: &TableDescriptor, parent: &TableDescriptor) -> Result<()> {
     let name = &parent.name;
     let (sqlstate, message) = if table.parent().is_some() {
         (sqlstate::WRONG_OBJECT_TYPE, "cannot change inheritance of a partition".to_owned())
+    } else if table.of_type.is_some() {
+        (sqlstate::WRONG_OBJECT_TYPE, "cannot change inheritance of typed table".to_owned())
     } else if table.is_partitioned() {
         (sqlstate::WRONG_OBJECT_TYPE, "cannot change inheritance of partitioned table".to_owned())
     } else if parent.is_partitioned() {
@@ -448,7 +456,7 @@ fn expect_same_type(known: &NewColumn, other: &NewColumn, kind: &str) -> Result<
     }
 }
 
-/// Merges the column of a further parent into `known`. Returns whether their defaults conflict.
+/// Merges the column of a further parent into `known`. Returns whether their defaults or generation expressions conflict.
 fn merge_inherited(known: &mut NewColumn, other: &NewColumn) -> Result<bool> {
     expect_same_type(known, other, "inherited column")?;
     let name = &known.name;
@@ -458,14 +466,12 @@ fn merge_inherited(known: &mut NewColumn, other: &NewColumn) -> Result<bool> {
         let message = format!("inherited column \"{name}\" has a generation conflict");
         return Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message));
     }
-    if known.generated != other.generated {
-        let message = format!("column \"{name}\" inherits conflicting generation expressions");
-        return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message));
-    }
     known.not_null |= other.not_null;
+    known.inherits_not_null |= other.inherits_not_null;
     known.not_null_name = known.not_null_name.take().or_else(|| other.not_null_name.clone());
     known.default = known.default.take().or_else(|| other.default.clone());
-    Ok(other.default.is_some() && known.default != other.default)
+    Ok(other.default.is_some() && known.default != other.default
+        || known.generated != other.generated)
 }
 
 /// `has_default`: the declaration says what the column's default is.
@@ -475,14 +481,15 @@ fn merge_declared(
     has_default: bool,
 ) -> Result<NewColumn> {
     expect_same_type(inherited, &own, "column")?;
-    if inherited.generated.is_some() && (has_default || own.generated.is_some()) {
-        let what = if has_default { "default" } else { "a generation expression" };
-        let message =
-            format!("column \"{}\" inherits from generated column but specifies {what}", own.name);
-        return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message));
+    inherited.check_override(has_default, own.generated.as_ref().map(|_| own.is_virtual))?;
+    if inherited.not_null {
+        let no_inherit = std::mem::take(&mut own.not_null_scope) == NotNullScope::NoInherit;
+        let name = std::mem::replace(&mut own.not_null_name, inherited.not_null_name.clone());
+        own.inherits_not_null = true;
+        if std::mem::replace(&mut own.not_null, true) {
+            own.declare_not_null(name, no_inherit)?;
+        }
     }
-    own.not_null |= inherited.not_null;
-    own.not_null_name = own.not_null_name.take().or_else(|| inherited.not_null_name.clone());
     if !has_default && own.generated.is_none() {
         (own.default, own.generated) = (inherited.default.clone(), inherited.generated.clone());
         own.is_virtual = inherited.is_virtual;

@@ -13,6 +13,7 @@ mod key_equality;
 pub mod not_null;
 pub mod partition;
 pub mod trigger;
+pub mod typed;
 
 use crate::{
     AutoIncrement, CatalogChange, NewColumn, NewIndex, NewSequence, NewTable, PrimaryKeyPlacement,
@@ -26,7 +27,7 @@ use catalog::sql_text::{self, bind_sequences};
 use catalog::table::ROWS_INDEX;
 use catalog::{
     BoundSql, ColumnDescriptor, ColumnId, FIRST_NORMAL_OID, Generated, Identity, IndexDescriptor,
-    IndexExpression, IndexId, IndexState, Oid, Relation, Result, RowKey, Securable,
+    IndexExpression, IndexId, IndexState, NotNullScope, Oid, Relation, Result, RowKey, Securable,
     TableDescriptor, TableOptions, index_method, options, rows,
 };
 use core_domain::{Key, Span};
@@ -48,6 +49,10 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
     change.expect_free_name(new.schema, &new.name)?;
     types::expect_free_type_name(change, new.schema, &new.name)?;
     let undeclared = inheritance::merge_inherited_columns(change, &mut new)?;
+    not_null::declare_in_new(&mut new)?;
+    let has_no_inherit =
+        new.columns.iter().any(|own| own.not_null_scope == NotNullScope::NoInherit);
+    not_null::refuse_no_inherit_if(has_no_inherit && new.partition_key.is_some())?;
     let before = (change.update.new_indexes.len(), change.update.validations.len());
     let oid = change.allocate_oid();
     let id = change.allocate_storage(change.database, oid)?;
@@ -67,6 +72,7 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
         options: TableOptions { plain: new.options, expiration: new.expiration },
         version: 0,
         row_id_min: 0,
+        of_type: None,
         materialized: new.materialized,
         triggers: Vec::new(),
         foreign_keys_disabled: false,
@@ -96,8 +102,13 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
     if let Some((parent, bound)) = new.partition_of {
         partition::link_partition(change, parent, oid, bound, PrimaryKeyPlacement::Empty)?;
     }
-    for (column, name) in &new.not_nulls {
-        not_null::add_not_null(change, oid, column, name.as_deref())?;
+    if new.of_type.is_some() {
+        typed::set_type(change, oid, new.of_type)?;
+    }
+    // Their names are taken before a key chooses one.
+    let (named, checks): (Vec<_>, _) = new.checks.into_iter().partition(|own| own.name.is_some());
+    for check in named {
+        constraint::add_check(change, oid, check)?;
     }
     if let Some(key) = new.primary_key {
         constraint::attach_primary_key(change, oid, key, PrimaryKeyPlacement::Empty)?;
@@ -111,7 +122,7 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
     for index in new.indexes {
         create_index(change, NewIndex { table: oid, ..index })?;
     }
-    for check in new.checks {
+    for check in checks {
         constraint::add_check(change, oid, check)?;
     }
     for mut key in new.foreign_keys {
@@ -179,6 +190,7 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
         Some(sql) => bind_default(change, &sql),
         None => (None, Vec::new()),
     };
+    let not_null_scope = not_null::stored_scope(change, &edited, new.not_null_scope)?;
     let name = new.name.clone();
     let ty = new.ty.ty.clone();
     edited.columns.push(ColumnDescriptor {
@@ -192,6 +204,7 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
         default_sequences,
         collation: new.collation,
         not_null_name: new.not_null_name,
+        not_null_scope,
         ty: new.ty,
     });
     change.put_table(edited);

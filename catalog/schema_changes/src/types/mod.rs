@@ -87,6 +87,16 @@ pub enum TypeChange {
 }
 
 impl TypeChange {
+    pub fn is_of_attribute(&self) -> bool {
+        matches!(
+            self,
+            Self::AddAttribute(_)
+                | Self::DropAttribute { .. }
+                | Self::RetypeAttribute(_)
+                | Self::RenameAttribute { .. }
+        )
+    }
+
     /// Whether stored SQL text may name what it changes.
     pub fn affects_definitions(&self) -> bool {
         matches!(

@@ -133,9 +133,11 @@ pub fn constraint_row(
     let is_clone = constraint.parent.is_some();
     let member = Member::Check(&constraint.name);
     let is_passed_on = stored.passes_on(member);
-    let is_inheritable = is_clone || is_passed_on || (key.is_some() && stored.is_partitioned());
+    let is_inheritable = is_clone && constraint.index().is_none()
+        || is_passed_on
+        || (key.is_some() && stored.is_partitioned());
     let parents = if is_passed_on { catalog.parents_with(stored, member).count() } else { 0 };
-    plain_row(table, constraint.oid, &constraint.name, stored.schema)
+    let row = plain_row(table, constraint.oid, &constraint.name, stored.schema)
         .put("contype", letter)
         .put("condeferrable", constraint.deferrable)
         .put("condeferred", constraint.initially_deferred)
@@ -158,6 +160,9 @@ pub fn constraint_row(
         .put("conkey", numbers(constrained(stored, constraint)))
         .put("confkey", key.map(|k| numbers(k.referenced_columns.iter().copied())))
         .put("confdelsetcols", with_list.map(|k| numbers(k.columns_set_on_delete())))
-        .put("conbin", check)
-        .done()
+        .put("conbin", check);
+    match stored.invalid_not_null_named(&constraint.name) {
+        Some(at) => not_null::with_inheritance(row, catalog, stored, &stored.columns[at]).done(),
+        None => row.done(),
+    }
 }

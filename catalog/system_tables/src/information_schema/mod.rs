@@ -67,13 +67,19 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("table_type", kind)
             .put("is_insertable_into", yes_no(insertable))
             .put("is_typed", "NO")
-            .done()
     };
     let system = context.system_relations().map(|t| row(t.schema.name(), t.name, t.is_view, false));
-    let stored = context
-        .tables(catalog)
-        .filter(|t| t.materialized.is_none())
-        .map(|t| row(schema(catalog, t.schema), &t.name, false, true));
+    let stored = context.tables(catalog).filter(|t| t.materialized.is_none()).map(|t| {
+        let own = row(schema(catalog, t.schema), &t.name, false, true);
+        match t.of_type.as_ref().and_then(|of| catalog.defined_type(of.0.oid())) {
+            Some(ty) => own
+                .put("is_typed", "YES")
+                .put("user_defined_type_catalog", &database)
+                .put("user_defined_type_schema", schema(catalog, ty.schema))
+                .put("user_defined_type_name", &ty.name),
+            None => own,
+        }
+    });
     let views = context.views(catalog).map(|v| {
         row(
             schema(catalog, v.schema),
@@ -82,7 +88,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             writes(v.oid, catalog, context).is_insertable(),
         )
     });
-    system.chain(stored).chain(views).collect()
+    system.chain(stored).chain(views).map(Row::done).collect()
 }
 
 fn writes(view: Oid, catalog: &Catalog, context: &VirtualContext) -> Writes {

@@ -127,6 +127,7 @@ pub fn table() -> TableDescriptor {
         },
         version: 9,
         row_id_min: 0,
+        of_type: None,
     }
 }
 
@@ -150,6 +151,7 @@ pub fn plain_column(id: u16) -> ColumnDescriptor {
         identity: None,
         default_sequences: Vec::new(),
         not_null_name: None,
+        not_null_scope: catalog::NotNullScope::Plain,
         collation: None,
     }
 }

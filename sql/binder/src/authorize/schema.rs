@@ -107,7 +107,7 @@ impl Authorizer<'_> {
                 }
                 _ => self.create_in(new.schema),
             },
-            DdlPlan::AlterType { ty, changes } => self.alter_type(*ty, changes),
+            DdlPlan::AlterType { ty, changes, .. } => self.alter_type(*ty, changes),
             DdlPlan::DropTypes { types, .. } => types.iter().try_for_each(|ty| {
                 let schema = self.catalog.defined_type(*ty).map_or(0, |ty| ty.schema);
                 if self.rights.owns(Securable::Schema(schema), self.catalog) {
@@ -240,7 +240,7 @@ impl Authorizer<'_> {
             NewConstraint::UsingIndex { index, .. } => {
                 self.require_owner(Securable::Relation(*index))
             }
-            NewConstraint::Check(_) | NewConstraint::NotNull { .. } => Ok(()),
+            NewConstraint::Check(_) | NewConstraint::NotNull(_) => Ok(()),
         };
         match action {
             AlterTable::AddColumn { column, constraints, .. } => {

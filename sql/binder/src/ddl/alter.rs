@@ -1,7 +1,7 @@
 //! ALTER TABLE and the ALTERs that rename or move objects.
 
 use super::inheritance::parent_table;
-use super::partition::{new_bound, no_inherit_on_partitioned};
+use super::partition::{is_check_without_inherit, new_bound, no_inherit_on_partitioned};
 use super::role::resolve_role;
 use super::table::{
     bind_generation, column_default, identity_options, new_column, new_constraint, refuse_generated,
@@ -193,7 +193,7 @@ fn alter_table_action(
                 cascade: *cascade,
             }
         }
-        A::AddConstraint(clause) if clause.no_inherit && table.is_partitioned() => {
+        A::AddConstraint(clause) if is_check_without_inherit(clause) && table.is_partitioned() => {
             return Err(no_inherit_on_partitioned(&table.name));
         }
         A::AddConstraint(clause) => {
@@ -205,6 +205,11 @@ fn alter_table_action(
             cascade: *cascade,
         },
         A::ValidateConstraint(name) => AlterTable::ValidateConstraint(name.name.clone()),
+        A::InheritConstraint(name, inherits) => {
+            AlterTable::InheritConstraint(name.name.clone(), *inherits)
+        }
+        A::Of(None) => AlterTable::Of(None),
+        A::Of(Some(name)) => AlterTable::Of(Some(super::types::type_of_table(binder, name)?.0)),
         A::AlterConstraint { name, deferral, enforced } => AlterTable::AlterConstraint {
             name: name.name.clone(),
             deferral: *deferral,
@@ -313,6 +318,11 @@ fn alter_table_action(
         A::SetUnlogged(is) => AlterTable::SetUnlogged(*is),
         A::ReplicaIdentity(identity) => AlterTable::ReplicaIdentity(identity.clone()),
         A::ForceRowSecurity(on) => AlterTable::ForceRowSecurity(*on),
+        A::AttachPartition(..) | A::DetachPartition { .. } if !table.is_partitioned() => {
+            let message = format!("table \"{}\" is not partitioned", table.name);
+            let is_18 = binder.context.types.version == datum::PgVersion::V18;
+            return Err(SqlError::new(if is_18 { "42809" } else { "42P17" }, message));
+        }
         A::AttachPartition(partition, bound) => {
             let bound = new_bound(binder, bound, table)?;
             AlterTable::AttachPartition(target_table(binder, partition)?.oid, bound)
@@ -387,8 +397,9 @@ pub(super) fn alter_object(
         }
         return Err(SqlError::new("42P01", format!("relation \"{name}\" does not exist")));
     };
-    // ALTER TABLE renames anything, as in PostgreSQL.
-    if kind != ObjectKind::Table {
+    // ALTER TABLE renames anything, as in PostgreSQL, and so does ALTER INDEX.
+    let renames = kind == ObjectKind::Index && matches!(action, AlterObjectAction::Rename(_));
+    if kind != ObjectKind::Table && !renames {
         expect_kind(&relation, kind)?;
     }
     let relation = relation.oid();

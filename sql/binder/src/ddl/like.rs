@@ -67,8 +67,11 @@ pub(super) fn copy_like(
     }
     for column in &source.columns {
         let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
-        copy.not_null = column.not_null;
         copy.not_null_name.clone_from(&column.not_null_name);
+        if let Some(own) = source.not_null_of(&column.name) {
+            let name = (!own.is_valid).then_some(own.name);
+            copy.declare_not_null(name, own.scope == catalog::NotNullScope::NoInherit)?;
+        }
         copy.collation = column.collation;
         if has("defaults") {
             copy.default.clone_from(&column.default);
@@ -99,11 +102,7 @@ pub(super) fn copy_like(
     };
     for constraint in &source.constraints {
         match &constraint.kind {
-            ConstraintKind::Check(check) if check.is_not_null => {
-                let name = Some(constraint.name.clone());
-                new.not_nulls
-                    .extend(column_names(&check.columns).pop().map(|column| (column, name)));
-            }
+            ConstraintKind::Check(check) if check.is_not_null => {}
             ConstraintKind::Check(check) if has("constraints") => new.checks.push(NewCheck {
                 name: Some(constraint.name.clone()),
                 sql: check.sql.clone(),

@@ -2,7 +2,7 @@
 
 use super::expect_kind;
 use super::index::index_key;
-use super::table::{column_default, new_constraint};
+use super::table::{bind_generation, column_default, new_constraint};
 use crate::planned::ddl;
 use crate::query::scalar::row_expr::{NamedType, row_expr};
 use crate::scope::Clause;
@@ -60,29 +60,32 @@ pub(super) fn column_options(
     for option in options {
         match option {
             ColumnConstraint::Null => {}
-            ColumnConstraint::NotNull(given) => {
-                column.not_null = true;
-                if let Some(given) = given {
-                    column.not_null_name = Some(given.name.clone());
-                }
+            ColumnConstraint::NotNull { name, no_inherit } => {
+                column.declare_not_null(name.as_ref().map(|own| own.name.clone()), *no_inherit)?;
             }
             ColumnConstraint::Default(text) => {
+                column.check_override(true, None)?;
                 column.default = column_default(binder, text, &name.name, &column.ty)?
             }
             ColumnConstraint::Table(clause) => {
                 constraints.push(new_constraint(binder, clause, table_name, &table.name, row)?)
             }
-            ColumnConstraint::Identity { .. } => {
-                return Err(SqlError::new(
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "identity columns are not supported on partitions",
-                ));
+            ColumnConstraint::Generated { text, is_virtual } if column.generated.is_some() => {
+                column.check_override(false, Some(*is_virtual))?;
+                column.generated =
+                    Some(bind_generation(binder, text, &table.name, row, *is_virtual)?);
             }
-            ColumnConstraint::Generated { .. } => {
-                return Err(SqlError::new(
-                    sqlstate::FEATURE_NOT_SUPPORTED,
-                    "generated columns are not supported on partitions",
-                ));
+            ColumnConstraint::Generated { .. } if table.of_type.is_none() => {
+                let message =
+                    format!("child column \"{}\" specifies generation expression", name.name);
+                return Err(SqlError::new(sqlstate::INVALID_COLUMN_DEFINITION, message));
+            }
+            ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. } => {
+                let is_identity = matches!(option, ColumnConstraint::Identity { .. });
+                let kind = if is_identity { "identity" } else { "generated" };
+                let place = if table.of_type.is_some() { "typed tables" } else { "partitions" };
+                let message = format!("{kind} columns are not supported on {place}");
+                return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
             }
         }
     }
@@ -158,4 +161,8 @@ pub(super) fn no_inherit_on_partitioned(table: &str) -> SqlError {
         sqlstate::INVALID_TABLE_DEFINITION,
         format!("cannot add NO INHERIT constraint to partitioned table \"{table}\""),
     )
+}
+
+pub(super) fn is_check_without_inherit(clause: &syntax::ast::ConstraintClause) -> bool {
+    clause.no_inherit && matches!(clause.kind, syntax::ast::ConstraintClauseKind::Check(_))
 }

@@ -3,7 +3,10 @@
 use super::index::{new_exclusion, temporal_key};
 use super::inheritance::inherit;
 use super::like::{copy_like, like_source};
-use super::partition::{column_options, new_bound, new_partition_key, no_inherit_on_partitioned};
+use super::partition::{
+    column_options, is_check_without_inherit, new_bound, new_partition_key,
+    no_inherit_on_partitioned,
+};
 use super::view::{self, view_query};
 use crate::definitions::expiration::bind_new_expiration;
 use crate::definitions::stored_text;
@@ -21,7 +24,8 @@ use catalog::{BoundSql, Materialized, Oid, Relation};
 use datum::{ColumnType, SqlType};
 use plan::{DdlPlan, NewConstraint, Plan, Planned, Tag};
 use schema_changes::{
-    AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewTable, SequenceOptions,
+    AutoIncrement, NewCheck, NewColumn, NewForeignKey, NewKeyConstraint, NewNotNull, NewTable,
+    SequenceOptions,
 };
 use sql_error::SqlError;
 use syntax::Result;
@@ -83,6 +87,15 @@ pub(super) fn create_table(binder: &mut Binder<'_>, stmt: &CreateTableStmt) -> R
         (table.columns, row) = (NewColumn::inherited(&parent), row_of(&parent));
         partition_of = Some((parent.oid, new_bound(binder, bound, &parent)?));
     }
+    if let Some(name) = &stmt.of_type {
+        let (ty, attributes) = super::types::type_of_table(binder, name)?;
+        table.of_type = Some(ty);
+        for own in attributes {
+            let column = NewColumn::new(&own.name, own.ty.clone());
+            table.columns.push(NewColumn { collation: own.collation, ..column });
+            row.push(NamedType::new(&own.name, &own.ty, own.collation));
+        }
+    }
     for element in &stmt.elements {
         match element {
             TableElement::Column(column) => {
@@ -94,7 +107,7 @@ pub(super) fn create_table(binder: &mut Binder<'_>, stmt: &CreateTableStmt) -> R
                 row.extend(row_of(&*like_source(binder, like)?));
             }
             TableElement::Constraint(clause)
-                if clause.no_inherit && stmt.partition_by.is_some() =>
+                if is_check_without_inherit(clause) && stmt.partition_by.is_some() =>
             {
                 return Err(no_inherit_on_partitioned(&table.name));
             }
@@ -174,7 +187,7 @@ fn add_constraint(
         NewConstraint::Unique(key) => table.uniques.push(key),
         NewConstraint::Exclusion(exclusion) => table.exclusions.push(exclusion),
         NewConstraint::Check(check) => table.checks.push(check),
-        NewConstraint::NotNull { column, name, .. } => table.not_nulls.push((column, name)),
+        NewConstraint::NotNull(own) => table.not_nulls.push(own),
         NewConstraint::ForeignKey(key) => table.foreign_keys.push(key),
         NewConstraint::UsingIndex { .. } => {
             let message = "cannot use an existing index in CREATE TABLE";
@@ -222,11 +235,8 @@ pub(super) fn new_column(
     column.collation = declared_collation(binder, clause.collation.as_ref(), &ty)?;
     for constraint in &clause.constraints {
         match constraint {
-            ColumnConstraint::NotNull(name) => {
-                column.not_null = true;
-                if let Some(name) = name {
-                    column.not_null_name = Some(name.name.clone());
-                }
+            ColumnConstraint::NotNull { name, no_inherit } => {
+                column.declare_not_null(name.as_ref().map(|own| own.name.clone()), *no_inherit)?;
             }
             ColumnConstraint::Null => {
                 if column.not_null {
@@ -254,7 +264,7 @@ pub(super) fn new_column(
                 }
                 let options = identity_options(binder, options)?;
                 column.auto = Some(AutoIncrement::Identity { always: *always, options });
-                column.not_null = true;
+                column.declare_not_null(None, false)?;
             }
             ColumnConstraint::Generated { text, is_virtual } => {
                 column.generated = Some(bind_generation(binder, text, table, row, *is_virtual)?);
@@ -263,7 +273,7 @@ pub(super) fn new_column(
             ColumnConstraint::Table(clause) => {
                 let constraint = new_constraint(binder, clause, table_name, table, row)?;
                 if let NewConstraint::PrimaryKey(_) = constraint {
-                    column.not_null = true;
+                    column.declare_not_null(None, false)?;
                 }
                 constraints.push(constraint);
             }
@@ -409,11 +419,12 @@ pub(super) fn new_constraint(
     };
     let not_enforced = clause.enforced == Some(false);
     Ok(match &clause.kind {
-        ConstraintClauseKind::NotNull(column) => NewConstraint::NotNull {
+        ConstraintClauseKind::NotNull(column) => NewConstraint::NotNull(NewNotNull {
             column: column.name.clone(),
             name,
             not_valid: clause.not_valid,
-        },
+            no_inherit: clause.no_inherit,
+        }),
         ConstraintClauseKind::TemporalKey { columns, include, primary } => {
             check_key_columns(binder, columns, row)?;
             NewConstraint::Exclusion(temporal_key(key(columns, include, false), *primary, row)?)
@@ -613,6 +624,7 @@ pub(super) fn create_table_as(
     bind_new_expiration(binder, &mut table, &row)?;
     let query = Box::new(plan_query(binder, rel)?);
     let plan = DdlPlan::CreateTableAs {
+        explain: None,
         table,
         if_not_exists: stmt.if_not_exists,
         query,

@@ -15,6 +15,7 @@ use catalog::ViewColumn;
 use catalog::types::TypeDescriptor;
 use datum::ColumnType;
 use plan::{DdlPlan, Planned};
+use schema_changes::table::typed;
 use schema_changes::{NewCheck, NewRange, NewType, NewTypeKind, TypeChange};
 use sql_error::{SqlError, sqlstate};
 use std::sync::Arc;
@@ -39,10 +40,21 @@ pub(super) fn type_statement(binder: &mut Binder<'_>, stmt: &TypeStmt) -> Result
         TypeStmt::CreateDomain { name, clause } => {
             (name, new_domain(binder, clause)?, "CREATE DOMAIN")
         }
-        TypeStmt::Alter { name, is_domain, actions } => {
+        TypeStmt::Alter { name, is_domain, actions, for_tables } => {
             let ty = defined_type(binder, name, *is_domain)?;
             let changes = actions.iter().map(|action| type_change(binder, ty, action));
-            let plan = DdlPlan::AlterType { ty: ty.oid, changes: changes.collect::<Result<_>>()? };
+            let changes: Vec<TypeChange> = changes.collect::<Result<_>>()?;
+            let has_tables = !typed::tables_of(binder.context.catalog, ty.oid).is_empty();
+            if has_tables && for_tables.is_none() && changes.iter().any(TypeChange::is_of_attribute)
+            {
+                let message = format!(
+                    "cannot alter type \"{}\" because it is the type of a typed table",
+                    ty.name
+                );
+                return Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .with_hint("Use ALTER ... CASCADE to alter the typed tables too."));
+            }
+            let plan = DdlPlan::AlterType { ty: ty.oid, changes, for_tables: for_tables.clone() };
             return Ok(ddl(plan, if *is_domain { "ALTER DOMAIN" } else { "ALTER TYPE" }));
         }
         TypeStmt::Drop { names, is_domain, if_exists, cascade } => {
@@ -51,6 +63,26 @@ pub(super) fn type_statement(binder: &mut Binder<'_>, stmt: &TypeStmt) -> Result
     };
     let new = NewType { schema: binder.creation_schema(name)?, name: name.name().to_owned(), kind };
     Ok(ddl(DdlPlan::CreateType(new), tag))
+}
+
+/// The type after the OF of a table, and its attributes.
+///
+/// # Errors
+/// 42704, or 42809 unless CREATE TYPE has made it as a composite type.
+pub(super) fn type_of_table<'a>(
+    binder: &Binder<'a>,
+    name: &ObjectName,
+) -> Result<(ColumnType, &'a [catalog::ViewColumn])> {
+    let ty = defined_type(binder, name, false)?;
+    match (&ty.kind, &ty.linked) {
+        (catalog::types::TypeKind::Composite(attributes), Some(linked)) => {
+            Ok((linked.clone(), attributes))
+        }
+        _ => {
+            let message = format!("type {} is not a composite type", ty.name);
+            Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message))
+        }
+    }
 }
 
 /// # Errors
@@ -144,8 +176,12 @@ fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeK
     let (mut not_null, mut default, mut checks) = (None, None, Vec::new());
     for constraint in &clause.constraints {
         match constraint {
-            ColumnConstraint::NotNull(_) | ColumnConstraint::Null => {
-                let is = matches!(constraint, ColumnConstraint::NotNull(_));
+            ColumnConstraint::NotNull { no_inherit: true, .. } => {
+                let message = "not-null constraints for domains cannot be marked NO INHERIT";
+                return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
+            }
+            ColumnConstraint::NotNull { .. } | ColumnConstraint::Null => {
+                let is = matches!(constraint, ColumnConstraint::NotNull { .. });
                 if *not_null.get_or_insert(is) != is {
                     return Err(SqlError::syntax("conflicting NULL/NOT NULL constraints"));
                 }
@@ -180,7 +216,7 @@ fn domain_check(
     let text = match &clause.kind {
         ConstraintClauseKind::Check(_) if clause.enforced.is_some() => {
             let message = "specifying constraint enforceability not supported for domains";
-            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+            return Err(SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message));
         }
         ConstraintClauseKind::Check(text) => text,
         ConstraintClauseKind::NotNull(_) => return refusal("column not-null"),

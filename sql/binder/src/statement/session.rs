@@ -72,9 +72,12 @@ pub(super) fn session_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<
                 PreparePlan { name: name.clone(), params: params?, statement: statement.clone() };
             planned(Plan::Prepare(plan), Tag("PREPARE"))
         }
-        Stmt::Execute { name, args } => {
+        Stmt::Execute { name, args, into } => {
             let args = constant_args(binder, args)?;
-            planned(Plan::Execute(ExecutePlan { name: name.clone(), args }), Tag("EXECUTE"))
+            planned(
+                Plan::Execute(ExecutePlan { name: name.clone(), args, into: into.clone() }),
+                Tag("EXECUTE"),
+            )
         }
         Stmt::Deallocate(name) => {
             let tag = if name.is_none() { "DEALLOCATE ALL" } else { "DEALLOCATE" };
@@ -250,7 +253,7 @@ fn bind_explain(
         let message = "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together";
         return Err(SqlError::new("22023", message));
     }
-    let plan = bind_statement(binder, statement)?;
+    let mut plan = bind_statement(binder, statement)?;
     if is_generic && !binder.resolver.params.snapshot().is_empty() {
         return Err(SqlError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
     }
@@ -267,6 +270,14 @@ fn bind_explain(
         collation: None,
         field_collations: Vec::new(),
     };
+    // It runs as the schema change that it is.
+    if let Plan::Ddl(ddl) = &mut plan.plan
+        && let plan::DdlPlan::CreateTableAs { explain, .. } = &mut **ddl
+        && options.analyze
+    {
+        *explain = Some(options);
+        return Ok(Planned { columns: Some(vec![column]), ..plan });
+    }
     let plan = Plan::Explain(Box::new(ExplainPlan { options, plan }));
     Ok(with_columns(plan, vec![column], Tag("EXPLAIN")))
 }

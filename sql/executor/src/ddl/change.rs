@@ -181,7 +181,7 @@ pub(super) fn apply(
         }
         DdlPlan::Refresh { table, query } => table::refresh(change, *table, query.is_some())?,
         DdlPlan::CreateType(new) => _ = types::create_type(change, new.clone())?,
-        DdlPlan::AlterType { ty, changes } => alter_type(*ty, changes, change, ctx)?,
+        DdlPlan::AlterType { ty, changes, .. } => alter_type(*ty, changes, change, ctx)?,
         DdlPlan::DropTypes { types, missing, cascade } => {
             missing.iter().for_each(|message| change.notice(format!("{message}, skipping")));
             removal::drop_types(change, types, behavior(*cascade))?;
@@ -480,6 +480,10 @@ fn alter_table(
         AlterTable::ValidateConstraint(name) => {
             constraint::validate_constraint(change, table, name)?
         }
+        AlterTable::InheritConstraint(name, inherits) => {
+            not_null::set_inherit(change, table, name, *inherits)?;
+        }
+        AlterTable::Of(ty) => table::typed::set_type(change, table, ty.clone())?,
         AlterTable::AlterConstraint { name, deferral, enforced } => {
             if let Some((deferrable, initially_deferred)) = *deferral {
                 constraint::set_deferral(change, table, name, deferrable, initially_deferred)?;
@@ -495,10 +499,10 @@ fn alter_table(
             column::set_default(change, table, column, default.as_ref())?;
         }
         AlterTable::SetNotNull { column, not_null: true } => {
-            column::set_not_null(change, table, column)?;
+            not_null::set_not_null(change, table, column)?;
         }
         AlterTable::SetNotNull { column, not_null: false } => {
-            column::drop_not_null(change, table, column)?;
+            not_null::drop_not_null(change, table, column)?;
         }
         AlterTable::SetType { column, ty, collation, using, explicit_using } => {
             let found = change.catalog().table(table);
@@ -586,12 +590,7 @@ fn add_constraint(
         NewConstraint::Exclusion(exclusion) => {
             constraint::add_exclusion(change, table, exclusion.clone())?;
         }
-        NewConstraint::NotNull { column, name, not_valid: true } => {
-            not_null::add_invalid_not_null(change, table, column, name.as_deref())?;
-        }
-        NewConstraint::NotNull { column, name, not_valid: false } => {
-            not_null::add_not_null(change, table, column, name.as_deref())?;
-        }
+        NewConstraint::NotNull(new) => not_null::add_not_null(change, table, new)?,
         NewConstraint::Check(check) => {
             constraint::add_check(change, table, check.clone())?;
         }

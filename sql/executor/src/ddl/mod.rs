@@ -53,7 +53,7 @@ use catalog::keys::{SequenceState, sequence_key};
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, IndexState, ObjectKey, TableDescriptor, difference};
 use core_domain::{AuditKind, Feature, Timestamp};
-use plan::{DdlPlan, Planned};
+use plan::DdlPlan;
 use schema_changes::private::SchemaLocks;
 use schema_changes::table::index_state;
 use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
@@ -114,6 +114,7 @@ impl SchemaChange {
         )?;
         let update = change.finish().uncommitted(&ctx.catalog);
         expiry::check_changed(&ctx.catalog, &update.catalog)?;
+        schema_changes::table::typed::check_changed(&ctx.catalog, &update.catalog)?;
         Ok(Self { update, more, job_index: None, copies_at: None })
     }
 
@@ -415,11 +416,11 @@ async fn write_sequence(
 /// CREATE TABLE AS: the query's rows into the new table.
 pub async fn fill_table(
     table: u32,
-    query: &Planned,
+    query: &plan::Plan,
     catalog: &Arc<catalog::Catalog>,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<u64> {
-    let mut rows = match run_rows(&query.plan, query.tag, ctx).await? {
+    let mut rows = match run_rows(query, plan::Tag("SELECT"), ctx).await? {
         Produced::Stream(stream) => stream,
         Produced::Written(written) => RowStream::ready(written.rows).keeping(written.kept),
     };

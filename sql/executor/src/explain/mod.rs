@@ -26,10 +26,12 @@ mod scans;
 mod searches;
 mod statement;
 
+use crate::ddl;
 use crate::dispatch::{Produced, run_rows, with_values};
 use crate::execution::ExecContext;
 use crate::profile::{Actual, Profile};
 use crate::write::provisional::takes_hints;
+use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use operators::Describer;
 use output::Report;
@@ -48,44 +50,72 @@ pub async fn execute(
     uses: &[RelationUse],
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Vec<String>> {
-    let options = plan.options;
     let planned = match &plan.plan.plan {
         Plan::DeclareCursor(cursor) => &cursor.query,
         Plan::Ddl(ddl) => match &**ddl {
-            DdlPlan::CreateTableAs { query, .. } if !options.analyze => &**query,
+            DdlPlan::CreateTableAs { query, .. } => &**query,
             _ => &plan.plan,
         },
         _ => &plan.plan,
     };
-    let asked = ctx.host.effective().consistency;
-    let report = if options.analyze {
-        analyze(planned, options, asked, ctx).await?
-    } else {
-        let guarantee = planned_guarantee(&plan.plan, uses, asked, ctx).await?;
-        let start = Instant::now();
-        let part = Part::of(&planned.plan, ctx)?;
-        let placed = exchanges::placed(&part, ctx).await;
-        let planning = start.elapsed();
-        let mut describer = Describer::new(ctx, None, options.verbose);
-        describer.placed = placed;
-        let root = describer.part(&part)?;
-        Report { root, guarantee, planning, execution: None }
+    let report = match plan.options.analyze {
+        true => analyze(planned, plan.options, None, ctx).await?,
+        false => estimate(&plan.plan, planned, uses, plan.options, ctx).await?,
     };
-    Ok(match options.format {
-        ExplainFormat::Text => output::text(&report, options),
-        ExplainFormat::Json => vec![output::document(&report, options, output::Json::default())],
-        ExplainFormat::Yaml => vec![output::document(&report, options, markup::Yaml::default())],
-        ExplainFormat::Xml => vec![output::document(&report, options, markup::Xml::default())],
-    })
+    Ok(lines(&report, plan.options))
 }
 
-/// Runs the statement with a profile, and discards its rows.
+/// EXPLAIN ANALYZE of a CREATE TABLE AS. `table`: the new one, with the catalog that has it; `None` for WITH NO DATA.
+pub async fn fill_table(
+    table: Option<(u32, &Arc<Catalog>)>,
+    query: &Planned,
+    options: ExplainOptions,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Vec<String>> {
+    let report = match table {
+        Some(_) => analyze(query, options, table, ctx).await?,
+        None => estimate(query, query, &[], options, ctx).await?,
+    };
+    Ok(lines(&report, options))
+}
+
+/// `query`: the part of `statement` that has a plan to show.
+async fn estimate(
+    statement: &Planned,
+    query: &Planned,
+    uses: &[RelationUse],
+    options: ExplainOptions,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<Report> {
+    let asked = ctx.host.effective().consistency;
+    let guarantee = planned_guarantee(statement, uses, asked, ctx).await?;
+    let start = Instant::now();
+    let part = Part::of(&query.plan, ctx)?;
+    let placed = exchanges::placed(&part, ctx).await;
+    let planning = start.elapsed();
+    let mut describer = Describer::new(ctx, None, options.verbose);
+    describer.placed = placed;
+    let root = describer.part(&part)?;
+    Ok(Report { root, guarantee, planning, execution: None })
+}
+
+fn lines(report: &Report, options: ExplainOptions) -> Vec<String> {
+    match options.format {
+        ExplainFormat::Text => output::text(report, options),
+        ExplainFormat::Json => vec![output::document(report, options, output::Json::default())],
+        ExplainFormat::Yaml => vec![output::document(report, options, markup::Yaml::default())],
+        ExplainFormat::Xml => vec![output::document(report, options, markup::Xml::default())],
+    }
+}
+
+/// Runs the statement with a profile. Its rows go `into` a new table, or are discarded.
 async fn analyze(
     planned: &Planned,
     options: ExplainOptions,
-    asked: ConsistencyLevel,
+    into: Option<(u32, &Arc<Catalog>)>,
     ctx: &ExecContext,
 ) -> SqlResult<Report> {
+    let asked = ctx.host.effective().consistency;
     let profile = Arc::new(Profile::default());
     let mut ctx = Arc::new(ctx.profiled(profile.clone()));
     let start = Instant::now();
@@ -107,7 +137,15 @@ async fn analyze(
         part = Part::WithValues { first, queries, body: Box::new(part) };
     }
 
-    let whole = run(body, planned.tag, &ctx).await?;
+    let whole = match into {
+        Some((table, catalog)) => {
+            let began = Instant::now();
+            let rows = ddl::fill_table(table, body, catalog, &ctx).await?;
+            let total = began.elapsed();
+            Actual { loops: 1, rows, startup: total, total, ..Actual::default() }
+        }
+        None => run(body, planned.tag, &ctx).await?,
+    };
     let execution = Some(start.elapsed().saturating_sub(planning));
     let mut root = Describer::new(&ctx, Some(&*profile), options.verbose).part(&part)?;
     root.measure_as_statement(whole);

@@ -325,6 +325,7 @@ mod tests {
             identity: None,
             default_sequences: Vec::new(),
             not_null_name: None,
+            not_null_scope: catalog::NotNullScope::Plain,
             collation: None,
         };
         let table = TableDescriptor {
@@ -343,6 +344,7 @@ mod tests {
             options: catalog::TableOptions::default(),
             version: 1,
             row_id_min: 0,
+            of_type: None,
             triggers: Vec::new(),
             foreign_keys_disabled: false,
             row_security: Default::default(),

@@ -59,6 +59,8 @@ fn table_is_local(table: &TableDescriptor, op: &WriteOp) -> bool {
         publishing: _,
         // Only ANALYZE and the planner read them.
         statistics: _,
+        // Only schema changes read it.
+        of_type: _,
         // Names and counters.
         oid: _,
         database: _,
@@ -85,6 +87,7 @@ fn column_is_local(column: &ColumnDescriptor) -> bool {
         // `Rules` checks it.
         not_null: _,
         not_null_name: _,
+        not_null_scope: _,
         // The planner turns these into expressions of the plan.
         default: _,
         default_sequences: _,

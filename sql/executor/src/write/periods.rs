@@ -11,7 +11,7 @@
 //! transaction, since a statement may split a parent. The only action is NO ACTION.
 
 use super::children::Children;
-use super::referential::{counterpart, needs_parent, parent_of};
+use super::referential::{counterpart, needs_parent, parent_of, row_with};
 use super::{Effects, violation};
 use crate::access::Found;
 use crate::deferred::Reference;
@@ -118,6 +118,19 @@ impl<'a> Coverage<'a> {
         }))
     }
 
+    /// The table that stores the parents with these values. A partition key has only columns that are compared for equality.
+    fn partition_with(&self, values: &[Datum]) -> SqlResult<Option<Arc<TableCode>>> {
+        let (ctx, parent) = (self.ctx, &self.parent);
+        if !parent.table.is_partitioned() {
+            return Ok(Some(parent.clone()));
+        }
+        let row = row_with(&parent.table, &self.referenced, values);
+        match parent.partition_tree(&ctx.catalog)?.route(&row, &ctx.eval())? {
+            plan::Route::Leaf(leaf) => ctx.code(leaf).map(Some),
+            plan::Route::Missing { .. } => Ok(None),
+        }
+    }
+
     /// Locks the parents that overlap a child's `values`, and returns whether they cover its period.
     async fn lock_cover(&self, values: &[Datum]) -> SqlResult<bool> {
         let (ctx, last) = (self.ctx, values.len() - 1);
@@ -126,7 +139,10 @@ impl<'a> Coverage<'a> {
             counterpart(value, from, &self.parent.table.columns[self.referenced[at]].ty, ctx)
         });
         let Some(sought) = converted.collect::<Option<Row>>() else { return Ok(false) };
-        let parents = Children::new(&self.parent, &self.referenced, &sought).overlapping();
+        let Some(parent) = self.partition_with(&sought)? else { return Ok(false) };
+        let ordinals = self.parent.table.ordinals_in(&parent.table);
+        let referenced = Vec::from_iter(self.referenced.iter().map(|at| ordinals[*at]));
+        let parents = Children::new(&parent, &referenced, &sought).overlapping();
         let mut held = 0;
         // A transaction that the lock waited for may have split a parent, so search until no new one appears.
         loop {
@@ -137,7 +153,7 @@ impl<'a> Coverage<'a> {
                 return Ok(false);
             }
             let periods =
-                locked.iter().filter_map(|(own, _)| RangeSet::of(&own.row[self.referenced[last]]));
+                locked.iter().filter_map(|(own, _)| RangeSet::of(&own.row[referenced[last]]));
             if RangeSet::of(&sought[last]).is_some_and(|own| own.is_covered_by(periods)) {
                 return Ok(true);
             }

@@ -63,6 +63,8 @@ pub enum DdlPlan {
     },
     /// CREATE TABLE AS, SELECT INTO. The table's columns are the query's.
     CreateTableAs {
+        /// Under EXPLAIN ANALYZE.
+        explain: Option<super::ExplainOptions>,
         table: NewTable,
         if_not_exists: bool,
         query: Box<Planned>,
@@ -111,6 +113,8 @@ pub enum DdlPlan {
     },
     CreateType(NewType),
     AlterType {
+        /// With CASCADE: the actions of an ALTER TABLE that make a typed table follow.
+        for_tables: Option<String>,
         ty: Oid,
         changes: Vec<TypeChange>,
     },
@@ -378,6 +382,10 @@ pub enum AlterTable {
         cascade: bool,
     },
     ValidateConstraint(String),
+    /// ALTER CONSTRAINT ... INHERIT, or NO INHERIT.
+    InheritConstraint(String, bool),
+    /// OF a type, or NOT OF.
+    Of(Option<ColumnType>),
     AlterConstraint {
         name: String,
         /// DEFERRABLE and INITIALLY DEFERRED.
@@ -461,11 +469,10 @@ impl AlterTable {
                 self,
                 Self::AddColumn { .. }
                     | Self::DropColumn { .. }
-                    | Self::AddConstraint(
-                        NewConstraint::PrimaryKey(_) | NewConstraint::NotNull { .. }
-                    )
+                    | Self::AddConstraint(NewConstraint::PrimaryKey(_) | NewConstraint::NotNull(_))
                     | Self::SetExpression { .. }
                     | Self::DropConstraint { .. }
+                    | Self::InheritConstraint(..)
                     | Self::ValidateConstraint(_)
                     | Self::RenameConstraint { .. }
                     | Self::SetDefault { .. }
@@ -490,11 +497,7 @@ pub enum NewConstraint {
         primary: bool,
     },
     Check(NewCheck),
-    NotNull {
-        column: String,
-        name: Option<String>,
-        not_valid: bool,
-    },
+    NotNull(schema_changes::NewNotNull),
     Exclusion(NewExclusion),
     ForeignKey(NewForeignKey),
 }

@@ -296,6 +296,7 @@ pub struct PreparePlan {
 pub struct ExecutePlan {
     pub name: String,
     pub args: Vec<Expr>,
+    pub into: Option<syntax::options::ExecuteInto>,
 }
 
 #[derive(Clone, Debug)]

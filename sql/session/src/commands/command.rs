@@ -230,6 +230,9 @@ pub(crate) async fn execute_command(
 ) -> SqlResult<Outcome> {
     let prepared = session.prepared.get(&plan.name)?;
     let params = arguments(session, plan, &prepared).await?;
+    if plan.into.is_some() {
+        return run_text(session, &executed_text(plan, &prepared)?, &prepared, params).await;
+    }
     // What PREPARE has promised holds.
     session.tells_columns = false;
     let current = planning::current_plan(session, &prepared).await?;
@@ -255,13 +258,35 @@ pub(crate) async fn explain_execute(
         options.timing.unwrap_or(options.analyze),
         options.summary.unwrap_or(options.analyze),
         options.format,
-        prepared.text,
+        executed_text(plan, &prepared)?,
     );
-    let Some(statement) = session.split(&text)?.into_iter().next() else {
-        return Err(SqlError::internal("EXPLAIN has no statement"));
+    run_text(session, &text, &prepared, params).await
+}
+
+/// The statement that `plan` stands for, with parameters in place of its arguments.
+fn executed_text(plan: &ExecutePlan, prepared: &Prepared) -> SqlResult<String> {
+    let Some(into) = &plan.into else { return Ok(prepared.text.to_string()) };
+    if !prepared.parsed.as_ref().is_some_and(|own| matches!(*own.ast, syntax::ast::Stmt::Query(_)))
+    {
+        return Err(SqlError::new("42809", "prepared statement is not a SELECT"));
+    }
+    let (query, no) =
+        (prepared.text.trim_end_matches(';'), if into.with_data { "" } else { "NO " });
+    Ok(format!("{} {query}\nWITH {no}DATA", into.before))
+}
+
+/// `text` has the parameters of `prepared`.
+async fn run_text(
+    session: &mut Session,
+    text: &str,
+    prepared: &Prepared,
+    params: Vec<Datum>,
+) -> SqlResult<Outcome> {
+    let Some(statement) = session.split(text)?.into_iter().next() else {
+        return Err(SqlError::internal("EXECUTE has no statement"));
     };
-    let explained = session.plan_cached(&statement, &prepared.param_types).await?;
-    session.run(&explained.plan(), &explained, params).await
+    let whole = session.plan_cached(&statement, &prepared.param_types).await?;
+    session.run(&whole.plan(), &whole, params).await
 }
 
 /// The values of the arguments of EXECUTE, cast to the types of the parameters.
@@ -281,7 +306,8 @@ async fn arguments(
             plan.args.len()
         )));
     }
-    let reads_session = plan.args.iter().any(|arg| arg.reads_session() || arg.is_volatile());
+    let reads_session = plan.args.iter().any(|arg| arg.reads_session() || arg.is_volatile())
+        || prepared.param_types.iter().any(SqlType::may_contain_reg);
     let facts = match reads_session {
         true => Some(argument_facts(session, &prepared.plan()).await?),
         false => None,
@@ -341,7 +367,7 @@ fn argument(
     let eval = expr::EvalContext::new(&types, facts);
     if let expr::Expr::Unknown { text, .. } = arg {
         return Ok(match text {
-            Some(text) => datum::text::parse(&ty.clone().into(), text, &types)?,
+            Some(text) => expr::cast::parse_input(&ty.clone().into(), text, &eval)?,
             None => Datum::Null,
         });
     }

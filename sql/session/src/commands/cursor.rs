@@ -193,7 +193,9 @@ impl Session {
     pub fn columns_of(&self, prepared: &Prepared) -> Option<Arc<[ColumnDesc]>> {
         match &prepared.plan().planned.plan {
             Plan::Fetch(fetch) if !fetch.is_move => self.portals.columns_of(&fetch.cursor),
-            Plan::Execute(execute) => self.prepared.get(&execute.name).ok()?.columns.clone(),
+            Plan::Execute(execute) if execute.into.is_none() => {
+                self.prepared.get(&execute.name).ok()?.columns.clone()
+            }
             _ => prepared.columns.clone(),
         }
     }

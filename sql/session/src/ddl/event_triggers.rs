@@ -16,7 +16,7 @@ pub(crate) async fn run_command(
     session: &mut Session,
     mut begun: BegunDdl,
     source: Source<'_>,
-) -> SqlResult<String> {
+) -> SqlResult<executor::statement::Outcome> {
     let tag = event_tag(begun.statement()?, &begun.plan.planned);
     let Some(tag) = tag.filter(|_| may_fire(session, &begun.ctx.catalog)) else {
         return schema_locks::run_ddl(session, begun, source, None).await;

@@ -2,6 +2,7 @@
 
 use super::online_index;
 use super::schema_locks::{self, BegunDdl, LockedChange, Source};
+use crate::planning::describe;
 use crate::prepared::Prepared;
 use crate::routines;
 use crate::server::Server;
@@ -13,9 +14,12 @@ use crate::state::own_catalog::OwnCatalog;
 use crate::state::transaction::Block;
 use crate::transaction::begin::snapshot_schema;
 use catalog::{Catalog, TableDescriptor, difference};
+use datum::Datum;
 use executor::ddl::events::{DdlReport, event_tag};
 use executor::ddl::{self, SchemaChange};
 use executor::execution::ExecContext;
+use executor::statement::Outcome;
+use executor::stream::RowStream;
 use executor::write::fire_truncate;
 use plan::{DdlPlan, Plan};
 use settings::{Effective, Restriction, UNPRIVILEGED};
@@ -41,13 +45,13 @@ pub(super) fn refuse_unless_allowed(session: &Session, begun: &BegunDdl) -> SqlR
     Ok(())
 }
 
-/// Carries out a change. Returns the statement's tag.
+/// Carries out a change.
 pub(super) async fn execute(
     session: &mut Session,
     begun: &BegunDdl,
     LockedChange { change, named, keys }: LockedChange,
     mut report: Option<&mut DdlReport>,
-) -> SqlResult<String> {
+) -> SqlResult<Outcome> {
     let (plan, planned, ctx) = (begun.statement()?, &begun.plan.planned, &begun.ctx);
     let (changed, created_table) = (change.catalog().clone(), change.created_table());
     if changed.temporary_version() != ctx.catalog.temporary_version() {
@@ -83,32 +87,48 @@ pub(super) async fn execute(
     for index in stale_indexes {
         Box::pin(rebuild_stale_index(session, &changed, index)).await?;
     }
-    match plan {
-        DdlPlan::CreateTableAs { table, query, with_data, .. } => {
+    let tag = match plan {
+        DdlPlan::CreateTableAs { table, query, with_data, explain, .. } => {
             let is_view = table.materialized.is_some();
-            let Some(table) = created_table else {
-                return Ok(
-                    if is_view { "CREATE MATERIALIZED VIEW" } else { "CREATE TABLE AS" }.to_owned()
-                );
-            };
             // A query that REFRESH would refuse fails now.
             let ctx = if is_view { ctx.maintaining_for([], None) } else { ctx.clone() };
-            let rows = match with_data {
-                true => session.lending(ddl::fill_table(table, query, &changed, &ctx)).await?,
-                false => 0,
-            };
-            Ok(if planned.tag.0 == "CREATE MATERIALIZED VIEW" {
-                planned.tag.0.to_owned()
-            } else if !with_data {
-                "CREATE TABLE AS".to_owned()
-            } else {
-                format!("SELECT {rows}")
-            })
+            let filled = created_table.filter(|_| *with_data).map(|oid| (oid, &changed));
+            if let Some(options) = explain {
+                let explaining = executor::explain::fill_table(filled, query, *options, &ctx);
+                let lines = match created_table {
+                    Some(_) => session.lending(explaining).await?,
+                    None => Vec::new(),
+                };
+                let rows = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
+                let columns = describe(planned.columns.as_deref().unwrap_or_default());
+                return Ok(Outcome::Rows {
+                    columns,
+                    rows: RowStream::ready_tagged(rows, "EXPLAIN"),
+                });
+            }
+            match filled {
+                Some((oid, catalog)) => {
+                    let rows =
+                        session.lending(ddl::fill_table(oid, &query.plan, catalog, &ctx)).await?;
+                    format!("SELECT {rows}")
+                }
+                None if is_view => "CREATE MATERIALIZED VIEW".to_owned(),
+                None => "CREATE TABLE AS".to_owned(),
+            }
         }
-        DdlPlan::InvalidateConstraints { .. } => Ok(format!("UPDATE {updated_rows}")),
+        DdlPlan::AlterType { ty, for_tables: Some(actions), .. } => {
+            for table in schema_changes::table::typed::tables_of(&changed, *ty) {
+                let name = catalog::deparse::qualified(&changed, table.schema, &table.name);
+                let sql = format!("ALTER TABLE {name} {actions}");
+                let statement = syntax::parse_one(&sql, catalog::TABLE_OPTIONS)?;
+                Box::pin(execute_element(session, &statement, None)).await?;
+            }
+            planned.tag.0.to_owned()
+        }
+        DdlPlan::InvalidateConstraints { .. } => format!("UPDATE {updated_rows}"),
         DdlPlan::Refresh { table, query: Some(_) } => {
             refresh_as_owner(session, *table, &changed, ctx).await?;
-            Ok(planned.tag.0.to_owned())
+            planned.tag.0.to_owned()
         }
         DdlPlan::CreateSchema { name, elements, owner, if_not_exists } => {
             if *if_not_exists
@@ -130,10 +150,11 @@ pub(super) async fn execute(
                 ))
                 .await?;
             }
-            Ok(planned.tag.0.to_owned())
+            planned.tag.0.to_owned()
         }
-        _ => Ok(planned.tag.0.to_owned()),
-    }
+        _ => planned.tag.0.to_owned(),
+    };
+    Ok(Outcome::Complete { tag })
 }
 
 /// It is a statement of its own, so it needs the privileges of REINDEX, and the routines that it calls see the change.
@@ -329,7 +350,7 @@ async fn refresh_as_owner(
         return Err(SqlError::internal("REFRESH has no query"));
     };
     let ctx = ctx.maintaining(table);
-    session.lending(ddl::fill_table(table, &query, changed, &ctx)).await.map(drop)
+    session.lending(ddl::fill_table(table, &query.plan, changed, &ctx)).await.map(drop)
 }
 
 /// The event has the statement without its literals, so it never shows a password.

@@ -162,13 +162,13 @@ async fn catalog_for_ddl(session: &mut Session, kv: &dyn KvTransaction) -> SqlRe
         .await
 }
 
-/// Runs a statement, which is planned again while its locks require that. Returns its tag.
+/// Runs a statement, which is planned again while its locks require that.
 pub(super) async fn run_ddl(
     session: &mut Session,
     mut begun: BegunDdl,
     source: Source<'_>,
     report: Option<&mut ddl::events::DdlReport>,
-) -> SqlResult<String> {
+) -> SqlResult<executor::statement::Outcome> {
     let mut earlier = EarlierRounds::default();
     session.index_job = None;
     loop {

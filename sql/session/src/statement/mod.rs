@@ -264,11 +264,11 @@ impl Session {
             tokio::select! {
                 biased;
                 result = Box::pin(event_triggers::run_command(self, *begun, Source::of(prepared)?)) => {
-                    let tag = result?;
+                    let outcome = result?;
                     if !statement.is_local() {
                         schema::audit_at_commit(self, statement, prepared);
                     }
-                    Ok(Outcome::Complete { tag })
+                    Ok(outcome)
                 }
                 error = limits => Err(error),
             }

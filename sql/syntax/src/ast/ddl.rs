@@ -17,6 +17,7 @@ pub struct CreateTableStmt {
     pub partition_by: Option<(PartitionStrategy, Vec<IndexElement>)>,
     pub partition_of: Option<(ObjectName, PartitionBound<Expr>)>,
     pub inherits: Vec<ObjectName>,
+    pub of_type: Option<ObjectName>,
 }
 
 #[derive(Clone, Debug)]
@@ -43,7 +44,10 @@ pub struct ColumnClause {
 #[derive(Clone, Debug)]
 pub enum ColumnConstraint {
     /// With the constraint's name.
-    NotNull(Option<Ident>),
+    NotNull {
+        name: Option<Ident>,
+        no_inherit: bool,
+    },
     Null,
     Default(StoredText),
     Identity {
@@ -173,6 +177,10 @@ pub enum AlterTableAction {
         cascade: bool,
     },
     ValidateConstraint(Ident),
+    /// ALTER CONSTRAINT ... INHERIT, or NO INHERIT.
+    InheritConstraint(Ident, bool),
+    /// OF a type, or NOT OF.
+    Of(Option<ObjectName>),
     AlterConstraint {
         name: Ident,
         /// DEFERRABLE and INITIALLY DEFERRED.

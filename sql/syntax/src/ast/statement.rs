@@ -51,6 +51,7 @@ pub enum Stmt {
     Execute {
         name: String,
         args: Vec<Expr>,
+        into: Option<crate::options::ExecuteInto>,
     },
     Deallocate(Option<String>),
     DeclareCursor {

@@ -26,6 +26,8 @@ pub enum TypeStmt {
         name: ObjectName,
         is_domain: bool,
         actions: Vec<AlterTypeAction>,
+        /// With CASCADE: the same actions as those of an ALTER TABLE, for typed tables.
+        for_tables: Option<String>,
     },
     Drop {
         names: Vec<TypeName>,

@@ -147,6 +147,12 @@ impl Parser<'_> {
         if self.accept_words(&["no", "inherit"]) {
             return Ok(A::NoInherit(self.object_name()?));
         }
+        if self.accept_word("of") {
+            return Ok(A::Of(Some(self.object_name()?)));
+        }
+        if self.accept_words(&["not", "of"]) {
+            return Ok(A::Of(None));
+        }
         if self.accept_words(&["replica", "identity"]) {
             return self.replica_identity().map(A::ReplicaIdentity);
         }
@@ -165,8 +171,6 @@ impl Parser<'_> {
             (&["enable", "always", "rule"], A::Unsupported("ENABLE RULE")),
             (&["enable", "replica", "rule"], A::Unsupported("ENABLE RULE")),
             (&["disable", "rule"], A::Unsupported("DISABLE RULE")),
-            (&["of"], A::Unsupported("ALTER TABLE OF")),
-            (&["not", "of"], A::Unsupported("ALTER TABLE NOT OF")),
         ] {
             if self.at_words(words) {
                 return self.skip_action(what);
@@ -373,7 +377,7 @@ impl Parser<'_> {
         {
             return Ok(false);
         }
-        (0..key + 3).for_each(|_| _ = self.advance());
+        (0..key + 3).for_each(|_| self.advance());
         self.integer()?;
         self.ignore("SET STATISTICS", SAME_STATISTICS);
         Ok(true)

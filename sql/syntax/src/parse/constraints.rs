@@ -17,8 +17,8 @@ impl Parser<'_> {
             false => None,
         };
         if self.accept_words(&["not", "null"]) {
-            self.refuse(&["no", "inherit"], "NOT NULL ... NO INHERIT")?;
-            return Ok(Some(ColumnConstraint::NotNull(name)));
+            let no_inherit = self.accept_words(&["no", "inherit"]);
+            return Ok(Some(ColumnConstraint::NotNull { name, no_inherit }));
         }
         if self.accept_word("null") {
             return Ok(Some(ColumnConstraint::Null));
@@ -116,6 +116,15 @@ impl Parser<'_> {
     /// After ALTER CONSTRAINT.
     pub(super) fn alter_constraint(&mut self) -> Result<AlterTableAction> {
         let name = self.name()?;
+        for (words, inherits) in [(&["inherit"][..], true), (&["no", "inherit"], false)] {
+            if self.accept_words(words) {
+                return Ok(AlterTableAction::InheritConstraint(name, inherits));
+            }
+        }
+        if self.at_words(&["not", "valid"]) {
+            let message = "constraints cannot be altered to be NOT VALID";
+            return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+        }
         // Only its attributes are wanted.
         let kind = ConstraintClauseKind::UsingIndex { index: name.clone(), primary: false };
         let ConstraintClause { deferrable, initially_deferred, states_deferral, enforced, .. } =
@@ -360,10 +369,8 @@ fn refuse_unfit_attributes(clause: &ConstraintClause) -> Result<()> {
             if clause.enforced == Some(true) { "ENFORCED" } else { "NOT ENFORCED" }
         }
         C::Check(_) | C::NotNull(_) if clause.deferrable => "DEFERRABLE",
-        C::Check(_) => return Ok(()),
-        _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. } | C::NotNull(_)) => {
-            "NOT VALID"
-        }
+        C::Check(_) | C::NotNull(_) => return Ok(()),
+        _ if clause.not_valid && !matches!(clause.kind, C::ForeignKey { .. }) => "NOT VALID",
         _ if clause.no_inherit => "NO INHERIT",
         _ => return Ok(()),
     };

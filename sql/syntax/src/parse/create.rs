@@ -9,6 +9,7 @@ use crate::ast::{
 use crate::ast::{CteBody, CteDef, FromItem, Query, Select, SelectItem, SetExpr, With};
 use crate::error::Result;
 use crate::lexer::Tok;
+use crate::options::ExecuteInto;
 use crate::schema::{CheckOption, OnCommit, TEMPORARY_ALIAS, names_temporary_schema};
 
 static LIKE_OPTIONS: [&str; 9] = [
@@ -25,6 +26,7 @@ static LIKE_OPTIONS: [&str; 9] = [
 
 impl Parser<'_> {
     pub(super) fn create(&mut self) -> Result<Stmt> {
+        let start = self.at;
         self.expect_word("create")?;
         let or_replace = self.accept_words(&["or", "replace"]);
         let mut temporary = false;
@@ -37,7 +39,7 @@ impl Parser<'_> {
         }
         let Tok::Word(word) = self.peek() else { return Err(self.unexpected()) };
         match word.as_str() {
-            "table" => self.create_table(temporary, unlogged),
+            "table" => self.create_table(start, temporary, unlogged),
             "view" | "recursive" => self.create_view(or_replace, temporary),
             "sequence" => self.create_sequence(temporary),
             "unique" | "index" => self.create_index(),
@@ -75,23 +77,24 @@ impl Parser<'_> {
 
     // ---- tables ----
 
-    fn create_table(&mut self, temporary: bool, unlogged: bool) -> Result<Stmt> {
+    fn create_table(&mut self, start: usize, temporary: bool, unlogged: bool) -> Result<Stmt> {
         self.expect_word("table")?;
         let if_not_exists = self.if_not_exists();
         let name = self.new_relation_name(temporary)?;
-        if self.at_word("of") {
-            return self.unsupported("CREATE TABLE OF");
-        }
-        let ((columns, elements), partition_of) = if self.accept_words(&["partition", "of"]) {
+        let of_type = self.accept_word("of").then(|| self.object_name()).transpose()?;
+        let ((columns, elements), partition_of) = if of_type.is_some() {
+            ((Vec::new(), Some(self.partition_elements()?)), None)
+        } else if self.accept_words(&["partition", "of"]) {
             let (parent, elements) = (self.object_name()?, self.partition_elements()?);
             ((Vec::new(), Some(elements)), Some((parent, self.partition_bound()?)))
         } else {
             (self.table_elements()?, None)
         };
-        let inherits = match partition_of.is_none() && self.accept_word("inherits") {
-            true => self.parenthesised(|p| p.list(|p| p.object_name()))?,
-            false => Vec::new(),
-        };
+        let inherits =
+            match partition_of.is_none() && of_type.is_none() && self.accept_word("inherits") {
+                true => self.parenthesised(|p| p.list(|p| p.object_name()))?,
+                false => Vec::new(),
+            };
         let partition_by = self.partition_by()?;
         if self.accept_word("using") {
             self.table_access_method()?;
@@ -111,8 +114,11 @@ impl Parser<'_> {
             self.tablespace()?;
         }
         let is_plain = partition_by.is_none() && partition_of.is_none() && inherits.is_empty();
-        if is_plain && self.accept_word("as") {
-            let query = CreateAsSource::Query(Box::new(self.query_or_execute()?));
+        if is_plain && of_type.is_none() && self.accept_word("as") {
+            if self.at_word("execute") {
+                return self.execute_into_table(start);
+            }
+            let query = CreateAsSource::Query(Box::new(self.query()?));
             let with_data = self.data_clause()?;
             return Ok(Stmt::CreateTableAs(Box::new(CreateTableAsStmt {
                 name,
@@ -136,6 +142,7 @@ impl Parser<'_> {
             partition_by,
             partition_of,
             inherits,
+            of_type,
         })))
     }
 
@@ -209,11 +216,14 @@ impl Parser<'_> {
         Ok(Stmt::Refresh { name, concurrently, with_data: self.data_clause()? })
     }
 
-    fn query_or_execute(&mut self) -> Result<crate::ast::Query> {
-        if self.at_word("execute") {
-            return Err(sql_error::SqlError::unsupported("CREATE TABLE AS EXECUTE"));
+    /// After the AS of a CREATE TABLE that begins at the token `start`.
+    fn execute_into_table(&mut self, start: usize) -> Result<Stmt> {
+        let before = self.text_since(start).to_owned();
+        let mut stmt = self.execute()?;
+        if let Stmt::Execute { into, .. } = &mut stmt {
+            *into = Some(ExecuteInto { before, with_data: self.data_clause()? });
         }
-        self.query()
+        Ok(stmt)
     }
 
     /// `(a int, ...)`, or `(a, b)` of CREATE TABLE AS, or nothing.

@@ -65,6 +65,7 @@ impl Parser<'_> {
     pub(super) fn alter_type(&mut self, is_domain: bool) -> Result<Stmt> {
         self.advance();
         let name = self.object_name()?;
+        let mut for_tables = None;
         let actions = if self.accept_words(&["rename", "to"]) {
             vec![AlterTypeAction::Plain(TypeEdit::Rename(self.name()?.name))]
         } else if self.accept_words(&["set", "schema"]) {
@@ -76,9 +77,12 @@ impl Parser<'_> {
         } else if let Some(change) = self.lone_type_change()? {
             vec![AlterTypeAction::Plain(change)]
         } else {
-            self.list(Self::attribute_action)?
+            let (actions, texts): (_, Vec<_>) =
+                self.list(Self::attribute_action)?.into_iter().unzip();
+            for_tables = texts.into_iter().collect::<Option<Vec<_>>>().map(|own| own.join(", "));
+            actions
         };
-        Ok(Stmt::Type(Box::new(TypeStmt::Alter { name, is_domain, actions })))
+        Ok(Stmt::Type(Box::new(TypeStmt::Alter { name, is_domain, actions, for_tables })))
     }
 
     fn lone_type_change(&mut self) -> Result<Option<TypeEdit>> {
@@ -92,10 +96,6 @@ impl Parser<'_> {
             let from = self.string()?;
             self.expect_word("to")?;
             TypeEdit::RenameLabel { from, to: self.string()? }
-        } else if self.accept_words(&["rename", "attribute"]) {
-            let (from, to) = self.old_and_new_name()?;
-            self.cascade();
-            TypeEdit::RenameAttribute { from, to }
         } else {
             return Ok(None);
         }))
@@ -107,22 +107,33 @@ impl Parser<'_> {
         Ok((from, self.name()?.name))
     }
 
-    fn attribute_action(&mut self) -> Result<AlterTypeAction> {
-        let action = if self.accept_words(&["add", "attribute"]) {
-            AlterTypeAction::AddAttribute(self.attribute()?)
+    /// With CASCADE, also its text as an action of ALTER TABLE.
+    fn attribute_action(&mut self) -> Result<(AlterTypeAction, Option<String>)> {
+        let rest = self.at + 2;
+        let (verb, action) = if self.accept_words(&["add", "attribute"]) {
+            ("ADD", AlterTypeAction::AddAttribute(self.attribute()?))
+        } else if self.accept_words(&["rename", "attribute"]) {
+            let (from, to) = self.old_and_new_name()?;
+            ("RENAME", AlterTypeAction::Plain(TypeEdit::RenameAttribute { from, to }))
         } else if self.accept_words(&["drop", "attribute"]) {
             let if_exists = self.if_exists();
-            AlterTypeAction::Plain(TypeEdit::DropAttribute { name: self.name()?.name, if_exists })
+            (
+                "DROP",
+                AlterTypeAction::Plain(TypeEdit::DropAttribute {
+                    name: self.name()?.name,
+                    if_exists,
+                }),
+            )
         } else {
             self.expect_words(&["alter", "attribute"])?;
             let name = self.name()?;
             self.accept_words(&["set", "data"]);
             self.expect_word("type")?;
-            AlterTypeAction::RetypeAttribute(self.attribute_named(name)?)
+            ("ALTER", AlterTypeAction::RetypeAttribute(self.attribute_named(name)?))
         };
-        // CASCADE is about typed tables, which do not exist.
-        self.cascade();
-        Ok(action)
+        let behavior = if verb == "DROP" { " CASCADE" } else { "" };
+        let text = format!("{verb} COLUMN {}{behavior}", self.text_since(rest));
+        Ok((action, self.cascade().then_some(text)))
     }
 
     fn domain_action(&mut self) -> Result<AlterTypeAction> {

@@ -8,7 +8,7 @@ use crate::options::ObjectKind;
 use sql_error::{SqlError, sqlstate};
 
 /// Each with the names of the objects that are built in.
-const ABSENT_KINDS: [(&str, &[&str]); 9] = [
+const ABSENT_KINDS: [(&str, &[&str]); 11] = [
     (
         "DROP ACCESS METHOD",
         &["heap", "btree", "hash", "gist", "gin", "spgist", "brin", "hnsw", "ivfflat"],
@@ -17,6 +17,8 @@ const ABSENT_KINDS: [(&str, &[&str]); 9] = [
     ("DROP FOREIGN DATA WRAPPER", &[]),
     ("DROP FOREIGN TABLE", &[]),
     ("DROP LANGUAGE", &["c", "internal", "plpgsql", "sql"]),
+    ("DROP OPERATOR CLASS", &[]),
+    ("DROP OPERATOR FAMILY", &[]),
     ("DROP RULE", &["_RETURN"]),
     ("DROP SERVER", &[]),
     ("DROP TEXT SEARCH PARSER", &["default"]),
@@ -45,6 +47,9 @@ impl Parser<'_> {
         }
         if self.at_one_of(&["trigger", "policy"]) {
             return self.drop_trigger_or_policy();
+        }
+        if self.at_words(&["operator", "class"]) || self.at_words(&["operator", "family"]) {
+            return self.drop_other();
         }
         if self.accept_word("operator") {
             return self.drop_operators();
@@ -128,15 +133,20 @@ impl Parser<'_> {
             self.expect_word("on")?;
             self.object_name()?;
         }
-        self.cascade();
-        if !if_exists {
-            return self.unsupported(tag);
+        if tag.starts_with("DROP OPERATOR") {
+            self.expect_word("using")?;
+            self.name()?;
+            // The names of the built-in ones all end so.
+            if names.iter().any(|own| own.schema().is_none() && own.name().ends_with("_ops")) {
+                return self.unsupported(tag);
+            }
         }
-        let notice = format!(
-            "{} \"{}\" does not exist, skipping",
-            tag["DROP ".len()..].to_lowercase(),
-            names[0]
-        );
-        Ok(Stmt::Skip { notice, tag })
+        self.cascade();
+        let message =
+            format!("{} \"{}\" does not exist", tag["DROP ".len()..].to_lowercase(), names[0]);
+        match if_exists {
+            true => Ok(Stmt::Skip { notice: format!("{message}, skipping"), tag }),
+            false => Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message)),
+        }
     }
 }

@@ -59,7 +59,6 @@ impl Parser<'_> {
 
     /// After DROP OPERATOR.
     pub(super) fn drop_operators(&mut self) -> Result<Stmt> {
-        self.refuse_operator_class("DROP")?;
         let (class, if_exists) = (RoutineClass::Operator, self.if_exists());
         let routines = self.list(Self::operator_ref)?;
         Ok(Stmt::Routine(RoutineStmt::Drop { class, routines, if_exists, cascade: self.cascade() }))

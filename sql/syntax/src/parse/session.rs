@@ -328,7 +328,7 @@ impl Parser<'_> {
             Tok::LParen => self.parenthesised(|p| p.exprs())?,
             _ => Vec::new(),
         };
-        Ok(Stmt::Execute { name, args })
+        Ok(Stmt::Execute { name, args, into: None })
     }
 
     pub(super) fn deallocate(&mut self) -> Result<Stmt> {

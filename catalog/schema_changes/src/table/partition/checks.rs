@@ -33,6 +33,10 @@ pub(super) fn check_table(
     if table.parent().is_some() {
         return refuse(sqlstate::WRONG_OBJECT_TYPE, format!("\"{name}\" is already a partition"));
     }
+    if table.of_type.is_some() {
+        let message = "cannot attach a typed table as partition".to_owned();
+        return refuse(sqlstate::WRONG_OBJECT_TYPE, message);
+    }
     if !table.inheritance.is_empty() {
         let role = if table.has_children() { "parent" } else { "child" };
         return refuse(
@@ -83,7 +87,7 @@ pub(super) fn check_table(
             ),
         );
     }
-    parent.columns.iter().try_for_each(|column| check_column(column, table))
+    Ok(())
 }
 
 /// A partition computes no column that its parent does not, and takes its identities from the parent.
@@ -112,7 +116,11 @@ pub(super) fn check_own_generation(
     Ok(())
 }
 
-pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -> Result<()> {
+pub(crate) fn check_column(
+    parent: &TableDescriptor,
+    wanted: &ColumnDescriptor,
+    table: &TableDescriptor,
+) -> Result<()> {
     let name = &wanted.name;
     let differs =
         |what| format!("child table \"{}\" has different {what} for column \"{name}\"", table.name);
@@ -124,16 +132,12 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
         Some(own) if collation(own) != collation(wanted) => {
             return Err(SqlError::new(sqlstate::COLLATION_MISMATCH, differs("collation")));
         }
-        Some(own) if wanted.not_null && !own.not_null => must("be marked NOT NULL"),
         Some(own) => match (&wanted.generated, &own.generated) {
             (Some(_), None) => must("be a generated column"),
             (Some(a), Some(b)) if a.is_virtual != b.is_virtual => {
                 format!("column \"{name}\" inherits from generated column of different kind")
             }
-            (Some(a), Some(b)) if a.sql != b.sql => {
-                format!("column \"{name}\" in child table has a conflicting generation expression")
-            }
-            _ => return Ok(()),
+            _ => return crate::table::not_null::check_child(parent, table, name),
         },
     };
     Err(SqlError::new(sqlstate::DATATYPE_MISMATCH, message))
@@ -141,12 +145,9 @@ pub(crate) fn check_column(wanted: &ColumnDescriptor, table: &TableDescriptor) -
 
 /// An existing table must already have its parent's checks.
 pub(crate) fn check_constraints(parent: &TableDescriptor, table: &TableDescriptor) -> Result<()> {
-    let is_met = |check: &catalog::CheckConstraint| {
-        let column =
-            check.columns.first().and_then(|id| table.column_named(&parent.column(*id)?.name));
-        check.is_not_null && column.is_some_and(|(_, own)| own.not_null)
-    };
-    for (constraint, wanted) in parent.checks().filter(|(_, own)| !own.no_inherit && !is_met(own)) {
+    for (constraint, wanted) in
+        parent.checks().filter(|(_, own)| !own.no_inherit && !own.is_not_null)
+    {
         let (name, child) = (&constraint.name, &table.name);
         let message = match table.checks().find(|(own, _)| own.name == *name) {
             Some((_, own)) if own.sql == wanted.sql && own.no_inherit => {

@@ -151,7 +151,7 @@ pub(super) fn clone_constraint(
     } = wanted.clone();
     let is_check = matches!(kind, ConstraintKind::Check(_));
     match &mut kind {
-        ConstraintKind::Check(check) => {
+        ConstraintKind::Check(check) if !check.is_not_null => {
             check.columns.iter_mut().for_each(|id| *id = above.column_in(*id, &table));
             check.columns.sort_unstable();
         }

@@ -33,6 +33,7 @@ pub fn attach_partition(
     bound: PartitionBound,
 ) -> Result<()> {
     link_partition(change, parent, table, bound, PrimaryKeyPlacement::Rewrite)?;
+    super::not_null::yield_to_parent(change, table)?;
     validate_partition(change, table, false);
     validate_default_partition(change, table)
 }
@@ -142,6 +143,7 @@ pub(super) fn link_partition(
     if change.is_version_18() {
         checks::check_own_generation(&above, &edited)?;
     }
+    above.columns.iter().try_for_each(|column| checks::check_column(&above, column, &edited))?;
     checks::check_bound(&change.catalog, &above, &edited.name, &bound)?;
     if placement != PrimaryKeyPlacement::Empty {
         checks::check_constraints(&above, &edited)?;

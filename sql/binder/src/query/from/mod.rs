@@ -11,6 +11,7 @@ pub(super) mod outer_join;
 pub(crate) mod partitions;
 pub(super) mod record_fields;
 pub(super) mod system_columns;
+pub(super) mod virtual_columns;
 
 use super::condition::{barrier, restricted};
 use super::locking::{self, is_locked, note_part, query_in_from};

@@ -11,6 +11,7 @@
 
 use super::descendants::with_descendants;
 use super::partitions::with_partitions;
+use super::virtual_columns::with_expressions_of;
 use super::{Source, stored_table};
 use crate::query::scalar::column::{read_column, unless_absent};
 use crate::scope::{Presence, ROW_VERSION, Scope, ScopeColumn, ScopeTable};
@@ -106,6 +107,7 @@ pub(crate) fn scanned(
         let place = has_ctid.then(|| place_of(binder, table, table, row_id)).transpose()?;
         (source, place, xmin)
     };
+    source.rel = with_expressions_of(binder, table, source.rel, usage)?;
     if has_xmin && usage == ScanUse::Change {
         let mut tail: Vec<usize> = (0..=xmin - width).chain([xmin - width]).collect();
         tail.extend((xmin == width + 1).then_some(0));

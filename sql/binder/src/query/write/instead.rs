@@ -31,6 +31,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         identity: None,
         default_sequences: Vec::new(),
         not_null_name: None,
+        not_null_scope: catalog::NotNullScope::Plain,
         collation: column.collation,
     };
     let columns: Vec<ColumnDescriptor> = view.columns.iter().zip(1..).map(column).collect();
@@ -49,6 +50,7 @@ pub(crate) fn view_as_table(view: &ViewDescriptor) -> TableDescriptor {
         options: catalog::TableOptions::default(),
         version: view.version,
         row_id_min: 0,
+        of_type: None,
         materialized: None,
         triggers: view.triggers.clone(),
         foreign_keys_disabled: false,

@@ -15,6 +15,7 @@ use super::instead::{has_instead_trigger, view_as_table};
 use super::{target_column, target_table};
 use crate::findings::Requirement;
 use crate::query::condition::{Condition, row_check};
+use crate::query::from::virtual_columns::refuse_overridden;
 use crate::query::from::{bind_from, named_source, show_known, stored_table};
 use crate::query::policy::{Policies, policies_of};
 use crate::query::scalar::bind_condition;
@@ -336,7 +337,7 @@ pub(super) fn close_target(binder: &mut Binder<'_>, target: &Target) -> Result<(
             return Err(SqlError::unsupported(what));
         }
     }
-    Ok(())
+    refuse_overridden(binder, &target.table)
 }
 
 fn view_target(
