@@ -7,7 +7,9 @@
 
 use super::modifier::{Modifier, Stored};
 use super::targets::{self, Target};
+
 use super::{CHUNK_ROWS, Change, Written, assign, project};
+use crate::deferred::Event;
 use crate::execution::QueryContext;
 use crate::partitions::locate;
 use crate::rows;
@@ -39,6 +41,9 @@ pub(super) async fn execute<'a>(
         mode: LockMode::NoKeyExclusive,
         kept: Kept::new(),
     };
+    if plan.instead {
+        return merge.fire_instead().await;
+    }
     let found = merge.find().await?;
     let together = |a: &(Key, usize), b: &(Key, usize)| !keeps_order || a.1 == b.1;
     let runs: Vec<_> = found.chunk_by(together).collect();
@@ -107,6 +112,36 @@ impl<'a> Merge<'a, '_> {
             }
         }
         Ok(keys)
+    }
+
+    /// For a view whose INSTEAD OF triggers do the writing. Its rows have no keys and are not locked.
+    async fn fire_instead(&mut self) -> SqlResult<()> {
+        let (op, ctx, view) = (self.op, self.modifier.ctx, self.plan.table.oid);
+        let mut stream = rows::stream(&rows::plan(&op.rel, &op.plans, ctx)?, ctx).await?;
+        while let Some(batch) = stream.next(CHUNK_ROWS).await? {
+            for joined in batch {
+                let old = joined[op.target_row.start..][..self.plan.table.columns.len()].to_vec();
+                let (action, old, new) = match self.action(&joined) {
+                    MergeAction::Nothing => continue,
+                    MergeAction::Delete => ("DELETE", Some(old), None),
+                    MergeAction::Update { set, .. } => {
+                        let new = assign(set, &old, &joined, ctx).await?;
+                        ("UPDATE", Some(old), Some(new))
+                    }
+                    MergeAction::Insert(row) => {
+                        ("INSERT", None, Some(project(row, &joined, ctx).await?))
+                    }
+                };
+                let has_new = new.is_some();
+                if let Some(done) =
+                    self.modifier.fire_instead(Event::of_row(old.clone(), new)).await?
+                {
+                    self.add(action, [old.as_ref(), has_new.then_some(&done.row)], view, joined)
+                        .await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn note_matched(&mut self, joined: Row) -> SqlResult<Key> {

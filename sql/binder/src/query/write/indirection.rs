@@ -134,6 +134,11 @@ fn assign_subscripted(
         Expr::Call { args, .. } if *whole.sql_type() == SqlType::Hstore => {
             ("hstore_assign", vec![args[1].clone()])
         }
+        Expr::Call { args, .. }
+            if *whole.sql_type() == SqlType::Figure(datum::figure::FigureType::Point) =>
+        {
+            ("point_assign", vec![args[1].clone()])
+        }
         // The operator `#>`, whose right side is the path.
         Expr::Call { args, .. } if *whole.sql_type() == SqlType::Jsonb => {
             ("jsonb_assign", vec![args[1].clone(), Expr::bool(is_index)])

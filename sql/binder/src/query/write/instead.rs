@@ -7,12 +7,12 @@ use catalog::{ColumnDescriptor, ColumnId, TableDescriptor, ViewColumn, ViewDescr
 use core_domain::TableId;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
+/// Whether the triggers of `view` do all that `command` does.
 pub(crate) fn has_instead_trigger(view: &ViewDescriptor, command: Command) -> bool {
-    let event = match command {
-        Command::Insert => TriggerEvent::Insert,
-        Command::Update => TriggerEvent::Update,
-        Command::Delete => TriggerEvent::Delete,
-    };
+    command.events().all(|event| takes_event(view, event))
+}
+
+pub(super) fn takes_event(view: &ViewDescriptor, event: TriggerEvent) -> bool {
     view.triggers
         .iter()
         .any(|own| own.timing == TriggerTiming::InsteadOf && own.events.contains(&event))

@@ -7,7 +7,6 @@
 //! ```
 
 use super::insert::{NewRow, insert_columns, write_planned, written_row};
-use super::instead::has_instead_trigger;
 use super::returning::bind_returning;
 use super::updatable::{
     Command, Target, close_target, need_on_target, target_scope, view_checks, write_target,
@@ -19,7 +18,8 @@ use crate::query::cte::{close_with, copy_into_clauses, open_with};
 use crate::query::from::join_clause::combine;
 use crate::query::from::partitions::row_key_columns;
 use crate::query::from::system_columns::{ScanUse, scanned};
-use crate::query::from::{Source, bind_from, check_aliases};
+use crate::query::from::{Source, bind_from, bind_view, check_aliases};
+use crate::query::locking::mark_rows;
 use crate::query::policy::{Action, policy_checks, visible_rows};
 use crate::query::scalar::bind_condition;
 use crate::query::scalar::subquery::place_subqueries;
@@ -27,7 +27,7 @@ use crate::query::select::project;
 use crate::scope::{Clause, Presence, Scope, placeholders};
 use crate::simplify::simplify;
 use crate::state::Binder;
-use catalog::{Privileges, Relation, RowKey, ViewDescriptor};
+use catalog::{Privileges, Relation, RowKey};
 use datum::{PgVersion, SqlType};
 use expr::{Comparison, Expr};
 use plan::conditions::only_if;
@@ -75,14 +75,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
         return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message)
             .with_detail(format!("This operation is not supported for {kind}.")));
     }
-    let instead = || SqlError::unsupported("MERGE into a view with INSTEAD OF triggers");
-    if matches!(relation, Relation::View(view) if has_instead_triggers(view)) {
-        return Err(instead());
-    }
-    let target = write_target(binder, &merge.table, Command::Update)?;
-    if target.instead.is_some() || target.descriptors().any(has_instead_triggers) {
-        return Err(instead());
-    }
+    let target = write_target(binder, &merge.table, command_of(merge))?;
     let [source, target_id] = [binder.fresh_source(), binder.fresh_source()];
     let joined = merge_join(binder, merge, &target, [source, target_id])?;
     binder.push_level(joined.source.scope.clone(), Clause::MergeWhen);
@@ -95,6 +88,8 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
     let ((rel, choice), mut actions) = placed?;
     let mut read = joined.key.clone();
     read.extend(joined.xmin);
+    // INSTEAD OF triggers get their old row from the query.
+    read.extend(joined.target_row.clone().filter(|_| target.instead.is_some()));
     read.extend(actions.iter_mut().flat_map(values_of).flat_map(|value| value.columns()));
     let mut rel = without_unread(rel, &joined.target_row, &read);
     let mut returning = merge_returning(binder, merge, &target, scope, &rel, &joined.target_row)?;
@@ -127,7 +122,7 @@ pub(crate) fn bind_merge(binder: &mut Binder<'_>, merge: &Merge) -> Result<Write
         checks: bind_checks(binder, &target.table, None)?,
         view_checks: view_checks(binder, &target)?,
         policies: policy_checks(binder, target.policies.as_ref(), &checked, true)?,
-        instead: false,
+        instead: target.instead.is_some(),
         generated: bind_generated(binder, &target.table, None)?,
         returning,
         table: target.table,
@@ -179,14 +174,22 @@ fn merge_join(
         scope,
     };
     let alias = merge.alias.clone().map(|name| TableAlias { name, columns: Vec::new() });
-    let mut stored = scanned(
-        binder,
-        &target.table,
-        &merge.table,
-        alias.as_ref(),
-        if target.is_view() { ScanUse::ChangeWithoutXmin } else { ScanUse::Merge },
-        if target.is_view() { target.only } else { merge.only },
-    )?;
+    let mut stored = match &target.instead {
+        Some(view) => {
+            let mut rows = bind_view(binder, view, &merge.table, alias.as_ref())?;
+            // It stands where a table has its row id.
+            mark_rows(&mut rows.rel);
+            rows
+        }
+        None => scanned(
+            binder,
+            &target.table,
+            &merge.table,
+            alias.as_ref(),
+            if target.is_view() { ScanUse::ChangeWithoutXmin } else { ScanUse::Merge },
+            if target.is_view() { target.only } else { merge.only },
+        )?,
+    };
     if target.is_view() {
         stored.scope = target_scope(binder, target, &merge.table, alias.as_ref())?;
     }
@@ -329,10 +332,13 @@ fn merge_query(
     Ok((rel, at))
 }
 
-fn has_instead_triggers(view: &ViewDescriptor) -> bool {
-    [Command::Insert, Command::Update, Command::Delete]
-        .into_iter()
-        .any(|own| has_instead_trigger(view, own))
+fn command_of(merge: &Merge) -> Command {
+    let actions = || merge.clauses.iter().map(|clause| &clause.action);
+    Command::Merge {
+        inserts: actions().any(|own| matches!(own, AstAction::Insert { .. })),
+        updates: actions().any(|own| matches!(own, AstAction::Update(_))),
+        deletes: actions().any(|own| matches!(own, AstAction::Delete)),
+    }
 }
 
 fn check_clauses(merge: &Merge) -> Result<()> {

@@ -11,7 +11,7 @@
 //! The role needs its privileges on the view, and the view's owner the same on what is below it.
 //! <https://www.postgresql.org/docs/15/sql-createview.html#SQL-CREATEVIEW-UPDATABLE-VIEWS>
 
-use super::instead::{has_instead_trigger, view_as_table};
+use super::instead::{has_instead_trigger, takes_event, view_as_table};
 use super::{target_column, target_table};
 use crate::findings::Requirement;
 use crate::query::condition::{Condition, row_check};
@@ -23,6 +23,7 @@ use crate::query::select::{Output, select_list};
 use crate::scope::{Clause, Level, Scope, placeholders};
 use crate::state::Binder;
 use catalog::{ColumnId, Oid, Privileges, Relation, TableDescriptor, ViewDescriptor};
+use datum::SqlType;
 use expr::Expr;
 use plan::{Field, Rel, RelNode, RowCheck};
 use sql_error::{SqlError, sqlstate};
@@ -30,6 +31,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{FromItem, Ident, ObjectName, Query, Select, SetExpr, Stmt, TableAlias};
+use syntax::schema::TriggerEvent;
 
 const NO_COLUMNS: &str = "Views that have no updatable columns are not automatically updatable.";
 const NOT_ONE_RELATION: &str =
@@ -44,6 +46,12 @@ pub(crate) enum Command {
     Insert,
     Update,
     Delete,
+    /// With the kinds of its actions.
+    Merge {
+        inserts: bool,
+        updates: bool,
+        deletes: bool,
+    },
 }
 
 pub(crate) struct Target {
@@ -64,7 +72,7 @@ struct View {
     columns: Vec<Output>,
     /// For each of `columns`, which column of the relation below it is, if it is one.
     sources: Vec<Option<usize>>,
-    /// Positions in `columns` of those with a subquery, which are NULL there.
+    /// Positions in `columns` of those with a subquery, `ctid` or `xmin`, which are NULL there.
     unreadable: Vec<usize>,
     condition: Option<Condition>,
     /// Privileges for reading the relation below. They are needed only if the statement reads the view.
@@ -78,10 +86,6 @@ impl Target {
 
     pub fn is_view(&self) -> bool {
         !self.views.is_empty()
-    }
-
-    pub fn descriptors(&self) -> impl Iterator<Item = &ViewDescriptor> {
-        self.views.iter().map(|view| &*view.descriptor)
     }
 
     /// Of the relation that the statement names, as are the next three.
@@ -324,7 +328,7 @@ pub(super) fn needs_to_read(binder: &Binder<'_>, target: &Target) -> bool {
 /// After all clauses of the statement are bound.
 ///
 /// # Errors
-/// 0A000 if they read a column of a view that has a subquery.
+/// 0A000 if they read a column of a view that a write cannot compute.
 pub(super) fn close_target(binder: &mut Binder<'_>, target: &Target) -> Result<()> {
     let is_read = target.is_view() && needs_to_read(binder, target);
     for view in &target.views {
@@ -333,7 +337,7 @@ pub(super) fn close_target(binder: &mut Binder<'_>, target: &Target) -> Result<(
         }
         let used = binder.found.uses.get(&view.descriptor.oid);
         if view.unreadable.iter().any(|column| used.is_some_and(|used| used.contains(column))) {
-            let what = "reading a view column that has a subquery while writing through the view";
+            let what = "reading a view column that has a subquery, ctid or xmin while writing through the view";
             return Err(SqlError::unsupported(what));
         }
     }
@@ -348,27 +352,40 @@ fn view_target(
 ) -> Result<Target> {
     let (select, name, alias) =
         simple_select(binder, query)?.map_err(|why| command.not_updatable(view, why))?;
+    if command.events().any(|event| takes_event(view, event)) {
+        let message = format!("cannot merge into view \"{}\"", view.name);
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message).with_detail(
+            "MERGE is not supported for views with INSTEAD OF triggers for some actions but not all.",
+        ));
+    }
     let mut target = write_target(binder, name, command)?;
     target.only |=
         !target.is_view() && matches!(select.from[..], [FromItem::Table { only: true, .. }]);
     let scope = target_scope(binder, &target, name, alias)?;
     let needed = std::mem::take(&mut binder.found.needed);
     binder.note_read(target.oid(), None);
-    let (mut columns, level) = view_columns(binder, select, scope)?;
+    let uses = binder.found.uses.get(&target.oid()).cloned().unwrap_or_default();
+    let (mut columns, level) = view_columns(binder, select, with_marks(scope.clone(), &target))?;
     if let Some(why) = why_not_rows(&level) {
         return Err(command.not_updatable(view, why));
     }
-    let source = |own: &Output| level.scope.columns.iter().position(|c| c.expr == own.expr);
+    // This view's own list of unreadable columns covers those that it passes on.
+    if let Some((below, used)) = target.views.last().zip(binder.found.uses.get_mut(&target.oid())) {
+        used.retain(|at| uses.contains(at) || !below.unreadable.contains(at));
+    }
+    let shown = &level.scope.columns[..scope.columns.len()];
+    let source = |own: &Output| shown.iter().position(|c| c.expr == own.expr);
     let sources = columns.iter().map(source).collect();
     let mut unreadable = Vec::new();
     for (at, (column, named)) in columns.iter_mut().zip(&view.columns).enumerate() {
         column.name.clone_from(&named.name);
-        if !placeholders(&column.expr).is_empty() {
+        let is_marked = column.expr.columns().iter().any(|at| *at >= FIRST_MARK);
+        if is_marked || !placeholders(&column.expr).is_empty() {
             column.expr = Expr::null(column.expr.ty().clone());
             unreadable.push(at);
         }
     }
-    binder.push_level(level.scope, Clause::Where);
+    binder.push_level(scope, Clause::Where);
     let condition =
         select.filter.as_ref().map(|ast| bind_condition(binder, ast, "argument of WHERE"));
     let subqueries = binder.pop_level().subqueries;
@@ -381,6 +398,23 @@ fn view_target(
     let descriptor = view.clone();
     target.views.push(View { descriptor, columns, sources, unreadable, condition, reads });
     Ok(target)
+}
+
+/// Positions from here on are in no row.
+const FIRST_MARK: usize = 1 << 20;
+
+/// The `scope` of `target`, in which each value that a write through a view cannot read is a column from [`FIRST_MARK`] on.
+fn with_marks(mut scope: Scope, target: &Target) -> Scope {
+    if let Some(view) = target.views.last() {
+        for at in &view.unreadable {
+            let column = &mut scope.columns[*at];
+            column.expr = Expr::column(FIRST_MARK + at, column.expr.ty().clone());
+        }
+    } else if target.instead.is_none() {
+        scope.add_system_column("ctid", Expr::column(FIRST_MARK, SqlType::Tid));
+        scope.add_system_column("xmin", Expr::column(FIRST_MARK + 1, SqlType::Xid));
+    }
+    scope
 }
 
 fn view_columns(
@@ -440,11 +474,21 @@ fn simple_select<'q>(binder: &Binder<'_>, query: &'q Query) -> Result<Simple<'q>
 }
 
 impl Command {
+    pub(super) fn events(self) -> impl Iterator<Item = TriggerEvent> {
+        let has = match self {
+            Command::Merge { inserts, updates, deletes } => [inserts, updates, deletes],
+            _ => [Command::Insert, Command::Update, Command::Delete].map(|own| own == self),
+        };
+        let events = [TriggerEvent::Insert, TriggerEvent::Update, TriggerEvent::Delete];
+        events.into_iter().zip(has).filter_map(|(event, has)| has.then_some(event))
+    }
+
     fn verb(self) -> &'static str {
         match self {
             Command::Insert => "insert into",
             Command::Update => "update",
             Command::Delete => "delete from",
+            Command::Merge { .. } => "merge into",
         }
     }
 
