@@ -40,16 +40,7 @@ impl Printer<'_> {
                 Ok(format!("{lateral}({}){}", p.query(query, &[])?.0, p.alias(alias.as_ref())))
             }
             FromItem::Function { calls, ordinality, alias, columns, pos } => {
-                let texts = p.list(calls, |p, (call, own)| {
-                    let own = if own.is_empty() {
-                        String::new()
-                    } else {
-                        format!(" AS {}", p.column_definitions(own)?)
-                    };
-                    Ok(p.expr(call)?.sql + &own)
-                })?;
-                let is_plain = matches!(calls.as_slice(), [(_, own)] if own.is_empty());
-                let mut sql = if is_plain { texts } else { format!("ROWS FROM({texts})") };
+                let mut sql = p.functions(calls)?;
                 if p.is_lateral_json_table(calls) {
                     sql.insert_str(0, "LATERAL ");
                 }
@@ -86,6 +77,39 @@ impl Printer<'_> {
                     format!("({sql}){}", p.alias(alias.as_ref()))
                 })
             }
+        })
+    }
+
+    fn functions(&mut self, calls: &[(Ast, Vec<ColumnDefItem>)]) -> Result<String> {
+        let (mut texts, mut arrays) = (Vec::new(), Vec::new());
+        for (ast, columns) in calls {
+            match &ast.kind {
+                // PostgreSQL shows each array of an `unnest` as a call of its own.
+                ExprKind::Call(call)
+                    if self.style != Style::Stored
+                        && columns.is_empty()
+                        && call.name.name() == "unnest"
+                        && !self.notes.routines.contains_key(&call.name.pos()) =>
+                {
+                    for arg in &call.args {
+                        let array = self.expr(&arg.value)?.sql;
+                        texts.push(format!("unnest({array})"));
+                        arrays.push(array);
+                    }
+                }
+                _ if columns.is_empty() => texts.push(self.expr(ast)?.sql),
+                _ => {
+                    let call = self.expr(ast)?.sql;
+                    texts.push(format!("{call} AS {}", self.column_definitions(columns)?));
+                }
+            }
+        }
+        Ok(match calls {
+            _ if arrays.len() > 1 && arrays.len() == texts.len() => {
+                format!("UNNEST({})", arrays.join(", "))
+            }
+            [(_, columns)] if columns.is_empty() => texts.concat(),
+            _ => format!("ROWS FROM({})", texts.join(", ")),
         })
     }
 

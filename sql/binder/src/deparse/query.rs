@@ -212,8 +212,10 @@ impl Printer<'_> {
         let common = |column: usize| {
             let types = rows.iter().map(|row| Some(self.type_of(row.get(column)?).into()));
             let types: Vec<datum::ColumnType> = types.collect::<Option<_>>()?;
-            let is_typed = types.iter().any(|own| own.ty != SqlType::Unknown);
-            Some(self.resolver.common_type_of("VALUES", &types).ok().filter(|_| is_typed)?.ty)
+            if types.iter().all(|own| own.ty == SqlType::Unknown) {
+                return (self.style != Style::Stored).then_some(SqlType::Text);
+            }
+            Some(self.resolver.common_type_of("VALUES", &types).ok()?.ty)
         };
         let has_star = rows.iter().flatten().any(is_star);
         let mut width = rows.first().filter(|_| !has_star).map_or(0, Vec::len);

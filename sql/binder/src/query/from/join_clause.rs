@@ -259,10 +259,12 @@ fn add_merged_columns(
         let right = scope.columns[right_at].clone();
         let both = vec![left.expr.clone(), right.expr.clone()];
         let (mut both, _) = binder.resolver.unify("JOIN/USING", both)?;
+        // An inner join shows the side that needs no cast.
+        let shows_right = kind == JoinType::Right
+            || kind == JoinType::Inner && both[0] != left.expr && both[1] == right.expr;
         let expr = match kind {
             JoinType::Full => binder.resolver.coalesce(both)?,
-            JoinType::Right => both.remove(1),
-            JoinType::Inner | JoinType::Left | JoinType::Cross => both.remove(0),
+            _ => both.remove(usize::from(shows_right)),
         };
         for side in [m.left, right_at] {
             scope.columns[side].bare = false;
@@ -273,8 +275,7 @@ fn add_merged_columns(
             name: m.name.clone(),
             expr,
             bare: true,
-            origin: if kind == JoinType::Right { right.origin } else { left.origin },
-
+            origin: if shows_right { right.origin } else { left.origin },
             collation: left.collation.implicit().merge(right.collation.implicit()),
         });
     }
