@@ -5,6 +5,7 @@ use crate::descriptor::index_method::{
     vector,
 };
 use crate::{Catalog, IndexDescriptor, IndexKind, Result, TableDescriptor};
+use datum::figure::FigureType;
 use datum::{ColumnType, SqlType, memcmp};
 use sql_error::{SqlError, sqlstate};
 
@@ -51,7 +52,7 @@ pub fn settle_index(
     index.kind = if let [TermClass::Distance(metric)] = terms[..] {
         vector::check_dimensions(table.index_keys(index)[0].1, &index.method)?;
         IndexKind::Vector(metric)
-    } else if all_are(TermClass::Opaque) {
+    } else if all_are(TermClass::Opaque) && index.exclusion.is_empty() {
         IndexKind::Empty
     } else if all_are(TermClass::Scalar) && index.exclusion.is_empty() && !serves_each_key {
         IndexKind::Ordered
@@ -109,6 +110,7 @@ fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType)
         | ("&&", TermClass::Interval) => Ok(()),
         ("<>", TermClass::Scalar) if method == "gist" => Ok(()),
         ("-|-", TermClass::Interval) if is_range => Ok(()),
+        ("&&", _) if matches!(ty, SqlType::Figure(FigureType::Box | FigureType::Circle)) => Ok(()),
         (_, TermClass::Opaque) if ty.is_late() => Err(unsupported()),
         ("&&", _) if !has_overlap => Err(SqlError::new(
             sqlstate::UNDEFINED_FUNCTION,

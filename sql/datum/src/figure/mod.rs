@@ -15,7 +15,7 @@ mod literal;
 mod plane;
 
 pub(crate) use literal::Scanner;
-pub use plane::{Line, Point, Rectangle, Segment, is_close};
+pub use plane::{Line, Point, Rectangle, Segment, is_at_most, is_close};
 
 use crate::Result;
 use crate::reader::Reader;
@@ -87,6 +87,17 @@ impl FigureType {
 }
 
 impl Figure {
+    /// `&&` of two boxes or two circles; `None` for other figures.
+    pub fn overlaps(&self, other: &Self) -> Option<bool> {
+        match (self, other) {
+            (Self::Box(a), Self::Box(b)) => Some(a.overlaps(*b)),
+            (Self::Circle { center: a, radius: r }, Self::Circle { center: b, radius: s }) => {
+                Some(is_at_most(a.distance(*b), r + s))
+            }
+            _ => None,
+        }
+    }
+
     pub fn ty(&self) -> FigureType {
         match self {
             Self::Point(_) => FigureType::Point,

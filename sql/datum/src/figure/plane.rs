@@ -8,6 +8,11 @@ pub fn is_close(a: f64, b: f64) -> bool {
     a == b || (a - b).abs() <= EPSILON
 }
 
+/// Below `b`, or within the tolerance of it.
+pub fn is_at_most(a: f64, b: f64) -> bool {
+    a < b || is_close(a, b)
+}
+
 #[derive(Debug, Clone, Copy)]
 pub struct Point {
     pub x: f64,
@@ -181,6 +186,12 @@ impl Segment {
 }
 
 impl Rectangle {
+    pub fn overlaps(self, other: Self) -> bool {
+        let reaches =
+            |a: Self, b: Self| is_at_most(a.low.x, b.high.x) && is_at_most(a.low.y, b.high.y);
+        reaches(self, other) && reaches(other, self)
+    }
+
     /// Between two opposite corners.
     pub fn new(a: Point, b: Point) -> Self {
         let sorted = |a: f64, b: f64| if compare_floats(a, b).is_lt() { (b, a) } else { (a, b) };

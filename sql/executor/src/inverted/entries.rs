@@ -169,6 +169,7 @@ impl ExclusionKey {
 fn overlap(a: &Datum, b: &Datum) -> bool {
     match (a, b) {
         (Datum::Inet(a), Datum::Inet(b)) => a.contains(*b) || b.contains(*a),
+        (Datum::Figure(a), Datum::Figure(b)) => a.overlaps(b) == Some(true),
         _ => RangeSet::of(a).zip(RangeSet::of(b)).is_some_and(|(a, b)| a.overlaps(b)),
     }
 }

@@ -1,7 +1,6 @@
 //! The distance between two figures, their nearest points, and where they cross.
 
 use super::outlines::{distance_of_edges, edges, encloses, polygons_overlap};
-use super::relations::rectangles_overlap;
 use super::{checked, operators, pair};
 use crate::args::mismatch;
 use datum::figure::{Line, Point, Rectangle};
@@ -100,7 +99,7 @@ fn crossing(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         (a, b) => {
             let (a, b) = (bounds(a), bounds(b));
             let corners = (Rectangle::new(a.high, b.high).low, Rectangle::new(a.low, b.low).high);
-            rectangles_overlap(a, b).then(|| Figure::Box(Rectangle::new(corners.0, corners.1)))
+            a.overlaps(b).then(|| Figure::Box(Rectangle::new(corners.0, corners.1)))
         }
     };
     checked(found, args)

@@ -14,7 +14,7 @@ mod relations;
 mod transforms;
 
 use crate::args::{figure, mismatch};
-use datum::figure::Point;
+use datum::figure::{Point, is_at_most};
 use datum::{Datum, Figure};
 use expr::registry::Registry;
 use expr::{EvalResult, Kernel, Result};
@@ -81,9 +81,4 @@ fn checked(result: impl Into<Datum>, args: &[Datum]) -> EvalResult {
 /// Below `b` by more than the tolerance.
 fn is_below(a: f64, b: f64) -> bool {
     a < b && !datum::figure::is_close(a, b)
-}
-
-/// Below `b`, or within the tolerance of it.
-fn is_at_most(a: f64, b: f64) -> bool {
-    a < b || datum::figure::is_close(a, b)
 }

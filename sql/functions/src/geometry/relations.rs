@@ -3,7 +3,7 @@
 use super::outlines::{edges, edges_cross, encloses, polygon_contains, polygons_overlap};
 use super::{figure, is_at_most, operators, pair, point, unary};
 use crate::args::mismatch;
-use datum::figure::{Rectangle, Segment, is_close};
+use datum::figure::{Segment, is_close};
 use datum::{Datum, Figure};
 use expr::cast::geometry::bounds;
 use expr::registry::Registry;
@@ -82,15 +82,9 @@ fn register_directions(r: &mut Registry) {
     }
 }
 
-pub(super) fn rectangles_overlap(a: Rectangle, b: Rectangle) -> bool {
-    let reaches =
-        |a: Rectangle, b: Rectangle| is_at_most(a.low.x, b.high.x) && is_at_most(a.low.y, b.high.y);
-    reaches(a, b) && reaches(b, a)
-}
-
 fn meet(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let (a, b) = pair(args)?;
-    let are_near = || rectangles_overlap(bounds(a), bounds(b));
+    let are_near = || bounds(a).overlaps(bounds(b));
     Ok(Datum::Bool(match (a, b) {
         (Figure::Line(a), Figure::Line(b)) => a.crossing(*b).is_some(),
         (Figure::Line(a), Figure::Box(b)) => {
@@ -99,9 +93,7 @@ fn meet(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
         (Figure::Lseg(a), Figure::Line(b)) => a.crossing_of_line(*b).is_some(),
         (Figure::Lseg(a), Figure::Lseg(b)) => a.crossing(*b).is_some(),
         (Figure::Lseg(a), Figure::Box(b)) => b.meets(*a),
-        (Figure::Circle { center: a, radius: r }, Figure::Circle { center: b, radius: s }) => {
-            is_at_most(a.distance(*b), r + s)
-        }
+        _ if let Some(overlaps) = a.overlaps(b) => overlaps,
         (Figure::Path { .. }, _) => are_near() && edges_cross(a, b, call.ctx)?,
         (Figure::Polygon(_), _) => are_near() && polygons_overlap(a, b, call.ctx)?,
         _ => are_near(),

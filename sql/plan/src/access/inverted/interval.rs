@@ -1,7 +1,8 @@
 //! Ranges, multiranges and networks as intervals of 64-bit positions. Values that overlap have intervals that overlap.
 //!
 //! A position is an integer, a day, a second, an IPv4 address, or the upper half of an IPv6 address. Signed numbers have
-//! their sign bit flipped. Values of other types, which the range types of users may have, all have one position.
+//! their sign bit flipped. Values of other types, which the range types of users may have, all have one position. A box
+//! or a circle, which only exclusion constraints store, has its extent in x.
 //!
 //! ```text
 //! term ::= <level: 1 byte><first position: 8 bytes>       level: the hexadecimal digits of last - first
@@ -12,7 +13,7 @@
 
 use super::TermKeys;
 use core_domain::Span;
-use datum::{Cut, Datum, RangeSet};
+use datum::{Cut, Datum, Figure, RangeSet};
 
 const LEVEL_BITS: u32 = 4;
 const SECOND_MICROS: i128 = 1_000_000;
@@ -51,6 +52,7 @@ impl Interval {
                 [number & !hosts, number | hosts]
                     .map(|end| (end >> network.width().saturating_sub(64)) as u64)
             }
+            Datum::Figure(figure) => extent_in_x(figure),
             element => [position(element, false); 2],
         };
         Some(Self { first, last: last.max(first) })
@@ -73,6 +75,20 @@ impl Interval {
 
 fn term(level: u32, first: u64) -> Vec<u8> {
     [&[level as u8][..], &first.to_be_bytes()].concat()
+}
+
+/// Wider than the figure by more than the tolerance of `&&` and its rounding.
+fn extent_in_x(figure: &Figure) -> [u64; 2] {
+    let (left, right) = match figure {
+        Figure::Box(own) => (own.low.x, own.high.x),
+        Figure::Circle { center, radius } => (center.x - radius, center.x + radius),
+        _ => (f64::NEG_INFINITY, f64::INFINITY),
+    };
+    let margin = 1e-5 + 1e-12 * (left.abs() + right.abs());
+    match margin.is_finite() {
+        true => [left - margin, right + margin].map(|x| position(&Datum::Float8(x), false)),
+        false => [0, u64::MAX],
+    }
 }
 
 /// That of `value`, or of the values `just_below` it.
