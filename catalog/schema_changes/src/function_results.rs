@@ -12,8 +12,20 @@ use catalog::{Catalog, FunctionResults, IndexDescriptor, Oid, Result, TableDescr
 use sql_error::SqlError;
 
 /// One of these is in each call whose result [`FunctionResults::ReleasedHashes`] corrects.
-const CORRECTED_WORDS: [&str; 7] =
-    ["^", "pow", "extract", "date_part", "width_bucket", "ts_rewrite", "show_trgm"];
+const CORRECTED_WORDS: [&str; 12] = [
+    "^",
+    "pow",
+    "extract",
+    "date_part",
+    "width_bucket",
+    "ts_rewrite",
+    "show_trgm",
+    "to_char",
+    "to_date",
+    "to_number",
+    "similar",
+    "substring",
+];
 const HASH_WORDS: [&str; 1] = ["hashtext"];
 /// These were corrected only in the ICU collations of Greek and Lithuanian.
 const CASE_WORDS: [&str; 5] = ["upper", "lower", "fold", "ilike", "~~*"];

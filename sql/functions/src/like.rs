@@ -120,15 +120,19 @@ pub(crate) fn with_escape(pattern: &str, escape: &str) -> Result<String> {
     Ok(out)
 }
 
-/// SIMILAR TO as a regular expression of PostgreSQL's.
-pub(crate) fn similar_to_regex(pattern: &str, escape: Option<&str>) -> Result<String> {
+/// SIMILAR TO as a regular expression of PostgreSQL's. `is_released`: an escaped letter is that letter, and the first `]` ends a class.
+pub(crate) fn similar_to_regex(
+    pattern: &str,
+    escape: Option<&str>,
+    is_released: bool,
+) -> Result<String> {
     let escape = match escape {
         None => Some('\\'),
         Some(text) => {
             let mut chars = text.chars();
             let escape = chars.next();
             if chars.next().is_some() {
-                return Err(SqlError::new("22019", "invalid escape string")
+                return Err(SqlError::new("22025", "invalid escape string")
                     .with_hint("Escape string must be empty or one character."));
             }
             escape
@@ -137,34 +141,38 @@ pub(crate) fn similar_to_regex(pattern: &str, escape: Option<&str>) -> Result<St
     let mut out = String::from("^(?:");
     let mut chars = pattern.chars().peekable();
     let mut separators = 0;
-    let mut in_class = false;
+    let mut open_brackets = 0;
     while let Some(c) = chars.next() {
         metering::step();
         if Some(c) == escape {
             match chars.next() {
                 // SUBSTRING(.. SIMILAR ..): the part between two `escape "` is what counts.
-                Some('"') => {
+                Some('"') if open_brackets == 0 || is_released => {
+                    if separators == 2 && !is_released {
+                        let message = "SQL regular expression may not contain more than two escape-double-quote separators";
+                        return Err(SqlError::new("2200C", message));
+                    }
                     out.push_str(if separators == 0 { "){1,1}?(" } else { "){1,1}(?:" });
                     separators += 1;
                 }
                 Some(next) => {
-                    if !next.is_alphanumeric() {
+                    if !next.is_alphanumeric() || next.is_ascii() && !is_released {
                         out.push('\\');
                     }
                     out.push(next);
                 }
                 None => {}
             }
-        } else if in_class {
+        } else if open_brackets > 0 {
             if c == '\\' {
                 out.push('\\');
             }
-            in_class = c != ']';
+            open_brackets += i32::from(c == '[' && !is_released) - i32::from(c == ']');
             out.push(c);
         } else {
             match c {
                 '[' => {
-                    in_class = true;
+                    open_brackets = 1;
                     out.push('[');
                     if chars.peek() == Some(&'^') {
                         chars.next();

@@ -1,5 +1,7 @@
 //! `to_char` of numbers and `to_number`: one template language, printed and read.
 
+mod reading;
+
 use crate::args::{mismatch, text};
 use datum::{Datum, Numeric};
 use expr::registry::Registry;
@@ -17,7 +19,14 @@ pub(crate) fn register(r: &mut Registry) {
     ] {
         r.strict(signature, print);
     }
-    r.strict("to_number(text, text) numeric", |args, _| read(text(args, 0)?, text(args, 1)?));
+    r.strict("to_number(text, text) numeric", |args, call| {
+        let (input, template) = (text(args, 0)?, parse(text(args, 1)?)?);
+        match template.roman {
+            Some(_) => reading::roman_numeral(input, &template),
+            None if call.bound.gives_released_result => reading::as_released(input, &template),
+            None => reading::number(input, &template),
+        }
+    });
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +58,18 @@ struct Template {
     shift: usize,
     integer_digits: usize,
     fraction_digits: usize,
+}
+
+impl Template {
+    /// Leaves at most so many places after the point. A float has no more significant digits.
+    fn keep_fraction(&mut self, digits: usize) {
+        self.fraction_digits = self.fraction_digits.min(digits);
+        let mut left = self.integer_digits + self.fraction_digits;
+        self.marks.retain(|mark| match mark {
+            Mark::Digit { .. } => left.checked_sub(1).map(|less| left = less).is_some(),
+            _ => true,
+        });
+    }
 }
 
 fn parse(template: &str) -> Result<Template> {
@@ -127,8 +148,9 @@ fn parse(template: &str) -> Result<Template> {
     Ok(parsed)
 }
 
-fn print(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
-    let template = parse(text(args, 1)?)?;
+fn print(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let mut template = parse(text(args, 1)?)?;
+    let is_released = call.bound.gives_released_result;
     let mut special = None;
     let value = match &args[0] {
         Datum::Numeric(value) => value.clone(),
@@ -146,11 +168,31 @@ fn print(args: &[Datum], _: &Invocation<'_>) -> EvalResult {
         let numeral = roman(&value, template.fill);
         return Ok(if upper { numeral } else { numeral.to_ascii_lowercase() }.into());
     }
+    let float = args[0].as_f64().filter(|_| matches!(args[0], Datum::Float4(_) | Datum::Float8(_)));
     if template.scientific {
-        return Ok(scientific(&value, &template).into());
+        return Ok(match float {
+            _ if is_released => scientific(value.to_f64_lossy(), &template),
+            _ if !value.is_finite() => {
+                let hashes =
+                    [template.integer_digits, template.fraction_digits + 4].map(|n| "#".repeat(n));
+                format!(" {}", hashes.join("."))
+            }
+            Some(float) => scientific(float, &template),
+            None if matches!(args[0], Datum::Int4(_)) => {
+                scientific(value.to_f64_lossy(), &template)
+            }
+            None => exact_scientific(&value, &template)?,
+        }
+        .into());
     }
     let mut value = value;
-    if template.shift > 0 && value.is_finite() {
+    let shifted = float.map(|own| own * 10f64.powi(template.shift.min(400) as i32));
+    if let Some(float) = shifted.filter(|own| own.is_finite() && !is_released) {
+        let digits = if matches!(args[0], Datum::Float4(_)) { f32::DIGITS } else { f64::DIGITS };
+        template
+            .keep_fraction((digits as usize).saturating_sub(format!("{:.0}", float.abs()).len()));
+        value = Numeric::from_str(&format!("{float:.0$}", template.fraction_digits))?;
+    } else if template.shift > 0 && value.is_finite() {
         let factor = Numeric::from_bigint(datum::numeric::pow10(template.shift as u32), 0);
         value = value.mul(&factor)?;
     }
@@ -331,13 +373,28 @@ fn ordinal(integer: &str, upper: bool) -> &'static str {
     if upper { suffix.1 } else { suffix.0 }
 }
 
-fn scientific(value: &Numeric, template: &Template) -> String {
-    let digits = template.fraction_digits;
-    let text = format!("{:.digits$e}", value.to_f64_lossy());
+fn scientific(value: f64, template: &Template) -> String {
+    // The formatter panics beyond this precision.
+    let digits = template.fraction_digits.min(usize::from(u16::MAX) - 1);
+    let text = format!("{value:.digits$e}");
     let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or(0);
+    with_exponent(mantissa, exponent.parse().unwrap_or(0), template)
+}
+
+fn exact_scientific(value: &Numeric, template: &Template) -> Result<String> {
+    let (mantissa, scale) = value.to_parts().unwrap_or_default();
+    let digits = mantissa.magnitude().to_string();
+    let exponent = if value.is_zero() { 0 } else { digits.len() as i64 - 1 - i64::from(scale) };
+    let (first, others) = digits[..digits.len().min(template.fraction_digits + 2)].split_at(1);
+    let sign = if value.is_negative() { "-" } else { "" };
+    let rounded = Numeric::from_str(&format!("{sign}{first}.{others}"))?
+        .round(template.fraction_digits as i32);
+    Ok(with_exponent(&rounded.to_string(), exponent, template))
+}
+
+fn with_exponent(mantissa: &str, exponent: i64, template: &Template) -> String {
     let sign = if exponent < 0 { '-' } else { '+' };
-    let blank = if value.is_negative() || !template.fill { "" } else { " " };
+    let blank = if mantissa.starts_with('-') || !template.fill { "" } else { " " };
     format!("{blank}{mantissa}e{sign}{:02}", exponent.abs())
 }
 
@@ -369,68 +426,4 @@ fn roman(value: &Numeric, fill: bool) -> String {
         }
     }
     if fill { format!("{out:>15}") } else { out }
-}
-
-/// Takes the digits, the point and the sign out of the text; the template only says where the point may be.
-fn read(input: &str, template: &str) -> EvalResult {
-    let template = parse(template)?;
-    if template.roman.is_some() {
-        return read_roman(input, &template);
-    }
-    let mut digits = String::new();
-    let mut negative = false;
-    let (mut integer, mut point) = (0, false);
-    for c in input.chars() {
-        match c {
-            '0'..='9' if point => digits.push(c),
-            '0'..='9' if integer < template.integer_digits.max(1) => {
-                integer += 1;
-                digits.push(c);
-            }
-            '.' if template.fraction_digits > 0 && !point => {
-                point = true;
-                digits.push('.');
-            }
-            '-' => negative = true,
-            '<' if template.brackets => negative = true,
-            _ => {}
-        }
-    }
-    if digits.trim_end_matches('.').is_empty() {
-        return Err(SqlError::new(
-            "22P02",
-            format!(
-                "invalid input syntax for type numeric: \"{}\"",
-                input.chars().filter(|c| !c.is_ascii_digit()).collect::<String>()
-            ),
-        ));
-    }
-    let mut value = Numeric::from_str(digits.trim_end_matches('.'))?;
-    if template.shift > 0 {
-        let factor = Numeric::from_bigint(datum::numeric::pow10(template.shift as u32), 0);
-        value = value.div(&factor)?;
-    }
-    Ok(Datum::Numeric(if negative { value.neg() } else { value }))
-}
-
-/// Accepts only the standard form of a numeral, and ignores the text after it.
-fn read_roman(input: &str, template: &Template) -> EvalResult {
-    if template.marks.iter().any(|mark| !matches!(mark, Mark::Literal(_))) {
-        return Err(SqlError::new("42601", "\"RN\" is incompatible with other formats"));
-    }
-    let worth = |c: char| {
-        let at = "IVXLCDM".find(c.to_ascii_uppercase())?;
-        Some([1_i64, 5, 10, 50, 100, 500, 1000][at])
-    };
-    let input = input.trim_start();
-    let letters: Vec<i64> = input.chars().map_while(worth).take(15).collect();
-    let signed = |(at, own): (usize, &i64)| match letters.get(at + 1) {
-        Some(next) if next > own => -*own,
-        _ => *own,
-    };
-    let value = Numeric::from(letters.iter().enumerate().map(signed).sum::<i64>());
-    if !roman(&value, false).eq_ignore_ascii_case(&input[..letters.len()]) {
-        return Err(SqlError::new("22P02", "invalid Roman numeral"));
-    }
-    Ok(value.into())
 }

@@ -19,7 +19,7 @@ const ABBREVIATION_BYTES_MAX: usize = 10;
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     r.strict("to_timestamp(text, text) timestamptz", |args, call| {
-        let read = read(text(args, 0)?, text(args, 1)?)?;
+        let read = read(text(args, 0)?, text(args, 1)?, true)?;
         let (date, time) = (read.date(text(args, 0)?)?, read.time(text(args, 0)?)?);
         let local = datetime::date_to_timestamp(date)?.saturating_add(time);
         read.rounded(Datum::Timestamptz(match (&read.zone, read.offset()) {
@@ -29,15 +29,19 @@ pub(crate) fn register(r: &mut Registry) {
         }))
     });
     r.volatility(Volatility::Immutable);
-    r.strict("to_date(text, text) date", |args, _| {
-        let input = text(args, 0)?;
-        Ok(Datum::Date(read(input, text(args, 1)?)?.date(input)?))
+    r.strict("to_date(text, text) date", |args, call| {
+        let (input, is_corrected) = (text(args, 0)?, !call.bound.gives_released_result);
+        Ok(Datum::Date(read(input, text(args, 1)?, is_corrected)?.date(input)?))
     });
 }
 
 /// What was found in the text; absent fields have defaults.
 #[derive(Default)]
 struct Found {
+    /// Unless it is, a number has at most its field's width, as in release 0.3 and in `.datetime()`.
+    is_corrected: bool,
+    /// The year is from a field of one or two digits.
+    is_year_short: bool,
     year: Option<i64>,
     month: Option<i64>,
     day: Option<i64>,
@@ -60,25 +64,39 @@ struct Found {
     seconds_of_day: Option<i64>,
     bc: bool,
     zone_hours: Option<i64>,
+    /// TZH has a minus, which zero hours cannot carry.
+    is_zone_west: bool,
     zone_minutes: i64,
     zone: Option<TimeZone>,
 }
 
-fn read(input: &str, template: &str) -> Result<Found> {
-    let mut found = Found::default();
+fn read(input: &str, template: &str, is_corrected: bool) -> Result<Found> {
+    let mut found = Found { is_corrected, ..Found::default() };
     let mut rest = input.trim_start_blanks();
     let pieces = pieces(template);
     for (index, piece) in pieces.iter().enumerate() {
         metering::step();
+        let next = pieces.get(index + 1);
         match piece {
-            Piece::Literal(literal) => rest = skip_literal(rest, literal),
-            Piece::Field { key, ordinal, .. } => {
+            // A sign before an offset is no separator.
+            Piece::Literal(literal)
+                if !is_corrected
+                    || matches!(
+                        next,
+                        Some(Piece::Field { key: "TZH" | "OF" | "TZ" | "tz", .. })
+                    ) =>
+            {
+                rest = skip_literal(rest, literal);
+            }
+            Piece::Literal(literal) => rest = skip_separators(rest, literal),
+            Piece::Field { key, ordinal, fill } => {
                 if rest.is_empty() {
                     break;
                 }
                 rest = rest.trim_start_blanks();
                 // Without a separator after it, a number takes exactly its width.
-                let bounded = matches!(pieces.get(index + 1), Some(Piece::Field { key, .. }) if !is_name(key));
+                let bounded = matches!(next, Some(Piece::Field { key, .. }) if !is_name(key))
+                    && (!is_corrected || *fill && ordinal.is_none());
                 rest = field(&mut found, key, rest, bounded)?;
                 if ordinal.is_some() {
                     rest = rest.get(2..).unwrap_or("");
@@ -113,6 +131,22 @@ fn skip_literal<'a>(rest: &'a str, literal: &str) -> &'a str {
     rest
 }
 
+/// Blanks after a field are free. Then a blank or a separator matches one of either, if there is one. Another character matches
+/// any, or one of those blanks.
+fn skip_separators<'a>(after_field: &'a str, literal: &str) -> &'a str {
+    let is_separator = |c: char| is_blank(c) || c.is_ascii_punctuation();
+    let mut rest = after_field.trim_start_blanks();
+    let mut blanks = after_field.len() - rest.len();
+    for c in literal.chars() {
+        match rest.strip_prefix(is_separator) {
+            Some(after) if is_separator(c) => rest = after,
+            _ if is_separator(c) || blanks > 0 => blanks = blanks.saturating_sub(1),
+            _ => rest = &rest[rest.chars().next().map_or(0, char::len_utf8)..],
+        }
+    }
+    rest
+}
+
 fn invalid(key: &str, rest: &str) -> SqlError {
     let shown: String = rest.chars().take(key.len().max(2)).collect();
     SqlError::new("22007", format!("invalid value \"{shown}\" for \"{key}\""))
@@ -133,7 +167,13 @@ fn number<'a>(rest: &'a str, key: &str, width: usize, bounded: bool) -> Result<(
 
 fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Result<&'a str> {
     let plain = |width: usize| number(rest, key, width, bounded);
-    let narrow = |width: usize| number(rest, key, width, true);
+    let is_corrected = found.is_corrected;
+    let narrow = |width: usize| match number(rest, key, width, bounded || !is_corrected)? {
+        (value, _) if i32::try_from(value).is_err() => Err(Found::out_of_range(rest)),
+        read => Ok(read),
+    };
+    // An offset such as +0530 has no separator, whatever the template says.
+    let two_digits = || number(rest, key, 2, true);
     Ok(match key {
         "YYYY" | "IYYY" | "Y,YYY" => {
             let (value, after) = if key == "Y,YYY" {
@@ -149,7 +189,9 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
         "YYY" | "YY" | "Y" | "IYY" | "IY" | "I" => {
             let (value, after) = narrow(key.len())?;
             // Two digits mean the years 1970 to 2069.
+            found.is_year_short = is_corrected && matches!(key, "Y" | "YY");
             let year = match value {
+                _ if is_corrected && rest.len() - after.len() >= 4 => value,
                 520.. => value + 1000,
                 100..520 => value + 2000,
                 70..100 => value + 1900,
@@ -291,8 +333,9 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
             &rest[key.len()..]
         }
         "TZH" => {
-            let (value, after) = narrow(2)?;
+            let (value, after) = two_digits()?;
             found.zone_hours = Some(value);
+            found.is_zone_west = is_corrected && rest.starts_with('-');
             after
         }
         "TZM" => {
@@ -317,7 +360,7 @@ fn field<'a>(found: &mut Found, key: &str, rest: &'a str, bounded: bool) -> Resu
             &rest[end..]
         }
         "OF" | "TZ" | "tz" => {
-            let (hours, mut after) = narrow(2)?;
+            let (hours, mut after) = two_digits()?;
             found.zone_hours = Some(hours);
             if let Some(minutes) = after.strip_prefix(':') {
                 (found.zone_minutes, after) = number(minutes, key, 2, true)?;
@@ -359,6 +402,9 @@ impl Found {
             return datetime::checked_date(julian - datetime::julian_day(0));
         }
         let mut year = match (self.year, self.century) {
+            (Some(year), Some(century)) if self.is_year_short && century != 0 => {
+                century.signum() * ((century.abs() - 1) * 100 + (year - 1).rem_euclid(100) + 1)
+            }
             (Some(year), Some(century)) if year < 100 => (century - 1) * 100 + year,
             (Some(year), _) => year,
             (None, Some(century)) => (century - 1) * 100 + 1,
@@ -410,6 +456,9 @@ impl Found {
             return Ok(seconds * MICROS_PER_SECOND + self.micros);
         }
         let hour = match (self.hour, self.hour12, self.pm) {
+            (Some(hour @ 1..=12), _, Some(pm)) if self.is_corrected => {
+                hour % 12 + 12 * i64::from(pm)
+            }
             (Some(hour), _, _) => hour,
             (None, Some(hour), Some(true)) => hour % 12 + 12,
             (None, Some(hour), _) => hour % 12,
@@ -433,7 +482,8 @@ impl Found {
     /// Seconds east.
     fn offset(&self) -> Option<i64> {
         let hours = self.zone_hours.or((self.zone_minutes != 0).then_some(0))?;
-        let minutes = if hours < 0 { -self.zone_minutes } else { self.zone_minutes };
+        let minutes =
+            if hours < 0 || self.is_zone_west { -self.zone_minutes } else { self.zone_minutes };
         Some(hours * 3600 + minutes * 60)
     }
 }

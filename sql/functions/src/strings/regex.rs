@@ -75,7 +75,11 @@ pub(crate) fn register(r: &mut Registry) {
         ["substring(text, text, text) text", "substring_similar(text, text, text) text"]
     {
         r.strict(signature, |args, call| {
-            let pattern = crate::like::similar_to_regex(text(args, 1)?, Some(text(args, 2)?))?;
+            let pattern = crate::like::similar_to_regex(
+                text(args, 1)?,
+                Some(text(args, 2)?),
+                call.bound.gives_released_result,
+            )?;
             first_group(text(args, 0)?, &pattern, call)
         });
     }

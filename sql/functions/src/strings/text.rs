@@ -415,9 +415,10 @@ fn register_patterns(r: &mut Registry) {
         Ok(Datum::Bool(!like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
     });
     for signature in ["similar_to_escape(text) text", "similar_to_escape(text, text) text"] {
-        r.strict(signature, |args, _| {
+        r.strict(signature, |args, call| {
             let escape = if args.len() > 1 { Some(text(args, 1)?) } else { None };
-            Ok(like::similar_to_regex(text(args, 0)?, escape)?.into())
+            Ok(like::similar_to_regex(text(args, 0)?, escape, call.bound.gives_released_result)?
+                .into())
         });
     }
 }
