@@ -2,7 +2,8 @@
 //!
 //! Each is computed from the OID of its table, view or domain.
 
-use crate::{Catalog, ColumnId, Oid};
+use crate::builtin::class;
+use crate::{Catalog, ColumnId, CommentKey, Oid};
 use datum::defined::ARRAY_OID_OFFSET;
 
 const MARK: Oid = 1 << 31;
@@ -46,4 +47,27 @@ pub fn holders_of_derived(oid: Oid, catalog: &Catalog) -> impl Iterator<Item = O
 /// The view that a rule of this OID would belong to.
 pub fn view_of_rule(rule: Oid) -> Oid {
     rule.wrapping_sub(rule_oid(0))
+}
+
+/// Where the comment on a NOT NULL is stored: with its table, so that it follows a copy of that.
+pub fn not_null_comment(table: Oid, column: ColumnId) -> CommentKey {
+    CommentKey { class: class::CONSTRAINT, object: table, sub: i32::from(column.0) }
+}
+
+/// The key that `pg_description` shows for a stored one.
+pub fn shown_comment_key(stored: CommentKey) -> CommentKey {
+    match u16::try_from(stored.sub) {
+        Ok(column @ 1..) if stored.class == class::CONSTRAINT => {
+            CommentKey { object: not_null_oid(stored.object, ColumnId(column)), sub: 0, ..stored }
+        }
+        _ => stored,
+    }
+}
+
+/// The comment on the NOT NULL with this `oid`, under its stored key.
+pub fn comment_on_not_null(catalog: &Catalog, oid: Oid) -> Option<(&CommentKey, &str)> {
+    let (mut holders, column) = holders_of_not_null(oid)?;
+    let found =
+        holders.find_map(|table| catalog.comments.get_key_value(&not_null_comment(table, column)));
+    found.filter(|_| column.0 > 0).map(|(key, text)| (key, text.as_str()))
 }

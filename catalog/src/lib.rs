@@ -106,3 +106,6 @@ pub const FIRST_NORMAL_OID: Oid = 16384;
 
 pub use privileges::permission_denied;
 pub use sql_error::SqlResult as Result;
+
+/// No column of a table can have one of these names.
+pub const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];

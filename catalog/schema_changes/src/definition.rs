@@ -38,6 +38,15 @@ pub struct NewTable {
     pub partition_of: Option<(Oid, PartitionBound)>,
     /// `columns` and `checks` are only those that the statement declares.
     pub inherits: NewInheritance,
+    pub likes: Vec<Like>,
+}
+
+/// What a LIKE clause copies once the new table has its columns, constraints and indexes.
+#[derive(Clone, Debug)]
+pub struct Like {
+    pub source: Oid,
+    pub has_comments: bool,
+    pub has_statistics: bool,
 }
 
 #[derive(Clone, Debug, Default)]

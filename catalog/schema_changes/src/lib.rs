@@ -65,9 +65,9 @@ pub mod view;
 pub use change::{CatalogChange, CatalogNotice, CatalogUpdate, Rewrite, Validation};
 pub use collation::CollationChange;
 pub use definition::{
-    AutoIncrement, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex, NewIndexColumn,
-    NewInheritance, NewKeyConstraint, NewNotNull, NewPartitionKey, NewSequence, NewTable, NewView,
-    SequenceOptions,
+    AutoIncrement, Like, NewCheck, NewColumn, NewExclusion, NewForeignKey, NewIndex,
+    NewIndexColumn, NewInheritance, NewKeyConstraint, NewNotNull, NewPartitionKey, NewSequence,
+    NewTable, NewView, SequenceOptions,
 };
 pub use dependency::Address;
 pub use grant::Grant;

@@ -530,6 +530,8 @@ fn pg_description(
     let comments = context.comments(catalog).into_iter().filter(|(key, _)| !is_shared(key.class));
     let initial = catalog.initial_comment(context.database);
     let comments = comments.chain(initial.iter().map(|(key, text)| (key, *text)));
+    let comments =
+        comments.map(|(key, text)| (catalog::derived_oids::shown_comment_key(*key), text));
     let comments = comments.map(|(key, text)| row(key.class, key.object, key.sub, text));
     let functions = context
         .functions

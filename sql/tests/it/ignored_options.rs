@@ -5,7 +5,7 @@ use crate::harness::Database;
 #[tokio::test(flavor = "multi_thread")]
 async fn an_option_without_effect_is_named_in_one_warning() {
     let mut c = Database::new().connect().await;
-    c.run("create table t (id int primary key, s text); comment on column t.s is 'x'").await;
+    c.run("create table t (id int primary key, s text)").await;
     for (sql, what) in [
         ("create database d1 lc_collate 'Klingon'", "LC_COLLATE \"Klingon\""),
         ("create database d2 collation_version '2.36'", "COLLATION_VERSION \"2.36\""),
@@ -15,7 +15,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("create table u3 (id int) with (fillfactor = 70)", "storage parameter \"fillfactor\""),
         ("create table u4 (id int) tablespace fast", "TABLESPACE \"fast\""),
         ("create table u5 (s text compression lz4)", "COMPRESSION"),
-        ("create table u7 (like t including all)", "INCLUDING COMMENTS"),
         ("create table u8 (id int unique using index tablespace fast)", "TABLESPACE \"fast\""),
         ("create schema s create unlogged table u (id int)", "UNLOGGED"),
         ("create index on t (s) with (fillfactor = 70)", "storage parameter \"fillfactor\""),

@@ -112,6 +112,7 @@ pub(super) fn remove_relation(change: &mut CatalogChange, oid: Oid) {
         for index in &table.indexes {
             change.drop_comments(class::RELATION, index.oid, None);
         }
+        change.drop_comments(class::CONSTRAINT, oid, None);
         for constraint in &table.constraints {
             change.drop_comments(class::CONSTRAINT, constraint.oid, None);
         }
@@ -174,7 +175,9 @@ fn remove_column(change: &mut CatalogChange, oid: Oid, column: ColumnId) -> Resu
     table.columns.retain(|c| c.id != column);
     table.statistics.retain(|own| !own.columns.contains(&column));
     change.put_table(table);
-    change.drop_comments(class::RELATION, oid, Some(i32::from(column.0)));
+    for class in [class::RELATION, class::CONSTRAINT] {
+        change.drop_comments(class, oid, Some(i32::from(column.0)));
+    }
     grant::drop_acls(change, Securable::Column(oid, column));
     Ok(())
 }

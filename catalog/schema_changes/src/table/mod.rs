@@ -10,6 +10,7 @@ pub mod foreign_key;
 pub mod index_state;
 pub mod inheritance;
 mod key_equality;
+mod like;
 pub mod not_null;
 pub mod partition;
 pub mod trigger;
@@ -37,7 +38,6 @@ use sql_error::SqlError;
 
 const COLUMNS_MAX: usize = 1600;
 const INDEX_COLUMNS_MAX: usize = 32;
-const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];
 
 /// CREATE TABLE, with its sequences, constraints and indexes. Nothing needs filling or
 /// checking afterwards, since the table is empty.
@@ -131,6 +131,7 @@ pub fn create_table(change: &mut CatalogChange, mut new: NewTable) -> Result<Oid
         }
         foreign_key::add_foreign_key(change, oid, key)?;
     }
+    new.likes.iter().try_for_each(|own| like::complete(change, oid, own))?;
     change.update.new_indexes.truncate(before.0);
     change.update.validations.truncate(before.1);
     partition::validate_default_partition(change, oid)?;
@@ -167,7 +168,7 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
             format!("column \"{}\" of relation \"{}\" already exists", new.name, edited.name);
         return Err(SqlError::new("42701", what));
     }
-    if SYSTEM_COLUMNS.contains(&new.name.as_str()) {
+    if catalog::SYSTEM_COLUMNS.contains(&new.name.as_str()) {
         let what = format!("column name \"{}\" conflicts with a system column name", new.name);
         return Err(SqlError::new("42701", what));
     }
@@ -376,6 +377,11 @@ fn settle_method(
 ) -> Result<()> {
     if index.method == "btree" {
         table.index_keys(index).into_iter().try_for_each(|(_, ty)| check_indexable(ty))?;
+    }
+    let mut keys = table.index_keys(index).into_iter();
+    if !index.exclusion.is_empty() && keys.any(|(_, ty)| matches!(ty.ty, datum::SqlType::Figure(_)))
+    {
+        change.require_upgraded("exclusion constraints on geometric types")?;
     }
     if let Some(warning) = index_checks::settle_index(&change.catalog, table, index)? {
         change.notices_push("01000", warning, None);

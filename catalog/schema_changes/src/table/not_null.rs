@@ -391,12 +391,13 @@ fn release(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
         (sqlstate::SYNTAX_ERROR, format!("of relation \"{}\" is an identity column", own.name))
     } else {
         remove_check(change, table, column)?;
-        let cleared = column::edit_column(change, table, column, |own, _| {
+        let id = column::edit_column(change, table, column, |own, _| {
             (own.not_null, own.not_null_name) = (false, None);
             own.not_null_scope = NotNullScope::Plain;
             Ok(())
-        });
-        return cleared.map(drop);
+        })?;
+        change.drop_comments(catalog::builtin::class::CONSTRAINT, table, Some(i32::from(id.0)));
+        return Ok(());
     };
     Err(SqlError::new(sqlstate, format!("column \"{column}\" {what}")))
 }

@@ -56,12 +56,21 @@ impl Locale {
         Ok(Self { icu: Some(name.to_owned()), collator: Some(collator), ..Self::default() })
     }
 
+    /// For CREATE COLLATION. ICU takes the C library's `C` and `C.UTF-8` for an unknown language, which has the root order.
+    ///
+    /// # Errors
+    /// Those of [`Collator::new`].
+    pub fn icu_or_root(name: &str) -> Result<Self> {
+        let is_c = name.split('.').next().is_some_and(|base| base.eq_ignore_ascii_case("c"));
+        Ok(Self { icu: Some(name.to_owned()), ..Self::icu(if is_c { "und" } else { name })? })
+    }
+
     /// The same locale, in which texts are equal if ICU cannot tell them apart.
     ///
     /// # Errors
     /// 0A000 unless its provider is ICU.
     pub fn nondeterministic(self) -> Result<Self> {
-        let Some(name) = &self.icu else {
+        let Some(name) = self.icu.as_ref().and(self.collator.as_ref()).map(Collator::tag) else {
             let message = "nondeterministic collations not supported with this provider";
             return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
         };

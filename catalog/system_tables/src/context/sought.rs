@@ -98,6 +98,12 @@ impl VirtualContext {
                 found.extend(own.map(|(key, text)| (key, text.as_str())));
             }
         }
+        found.extend(
+            sought
+                .oids
+                .iter()
+                .filter_map(|oid| catalog::derived_oids::comment_on_not_null(catalog, *oid)),
+        );
         found
     }
 

@@ -476,6 +476,7 @@ impl Authorizer<'_> {
             CommentTarget::Relation(relation)
             | CommentTarget::Trigger { relation, .. }
             | CommentTarget::Policy { table: relation, .. }
+            | CommentTarget::NotNull { table: relation, .. }
             | CommentTarget::Type(relation)
             | CommentTarget::Column { relation, .. } => Securable::Relation(relation),
             CommentTarget::Constraint(oid) => Securable::Relation(

@@ -7,8 +7,8 @@ use catalog::types::TypeKind;
 use catalog::{ConstraintKind, IndexDescriptor, Relation, TableDescriptor};
 use catalog::{Privileges, Securable, ViewDescriptor};
 use schema_changes::{
-    AutoIncrement, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn, NewKeyConstraint,
-    NewTable, SequenceOptions,
+    AutoIncrement, Like, NewCheck, NewColumn, NewExclusion, NewIndex, NewIndexColumn,
+    NewKeyConstraint, NewTable, SequenceOptions,
 };
 use sql_error::SqlError;
 use std::sync::Arc;
@@ -58,13 +58,11 @@ pub(super) fn copy_like(
     binder.found.note_use(source.oid, None);
     let has = |word: &str| including.iter().any(|w| w == word);
     let catalog = binder.context.catalog;
-    if has("comments") && catalog.comments().any(|(key, _)| key.object == source.oid && key.sub > 0)
-    {
-        binder.found.ignore("INCLUDING COMMENTS", "comments are not copied");
-    }
-    if has("statistics") && !source.statistics.is_empty() {
-        binder.found.ignore("INCLUDING STATISTICS", "statistics objects are not copied");
-    }
+    new.likes.push(Like {
+        source: source.oid,
+        has_comments: has("comments"),
+        has_statistics: has("statistics"),
+    });
     for column in &source.columns {
         let mut copy = NewColumn::new(column.name.clone(), column.ty.clone());
         copy.not_null_name.clone_from(&column.not_null_name);

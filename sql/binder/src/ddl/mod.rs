@@ -362,6 +362,9 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
             let table = target_table(binder, table)?;
             match table.constraint_named(&name.name) {
                 Some(constraint) => CommentTarget::Constraint(constraint.oid),
+                None if let Some(column) = table.not_null_named(&name.name) => {
+                    CommentTarget::NotNull { table: table.oid, column: column.id }
+                }
                 None => {
                     let message = format!(
                         "constraint \"{}\" for table \"{}\" does not exist",

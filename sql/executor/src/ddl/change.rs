@@ -681,6 +681,9 @@ fn alter_placement(
 /// Class OIDs of PostgreSQL's catalogs.
 pub(super) fn comment_key(target: &CommentTarget) -> CommentKey {
     let (class, object, sub) = match target {
+        CommentTarget::NotNull { table, column } => {
+            return catalog::derived_oids::not_null_comment(*table, *column);
+        }
         CommentTarget::Relation(oid) => (1259, *oid, 0),
         CommentTarget::Column { relation, attnum } => (1259, *relation, i32::from(*attnum)),
         CommentTarget::Database(oid) => (1262, *oid, 0),

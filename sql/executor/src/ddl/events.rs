@@ -183,7 +183,7 @@ fn subject(
     let after = &**change.catalog();
     let (class, oid) = match plan {
         DdlPlan::Comment { target, .. } => {
-            let key = comment_key(target);
+            let key = catalog::derived_oids::shown_comment_key(comment_key(target));
             let routine = after.routine(key.object).filter(|_| key.class == class::PROC);
             return Some((routine.map_or(key.class, |own| own.class()), key.object, key.sub));
         }

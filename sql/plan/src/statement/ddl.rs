@@ -515,6 +515,10 @@ pub struct AlterSequence {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommentTarget {
+    NotNull {
+        table: Oid,
+        column: catalog::ColumnId,
+    },
     Database(Oid),
     Schema(Oid),
     /// Table, view, index or sequence.

@@ -124,10 +124,18 @@ impl ObjectDefinitions for CatalogScope {
             name => Some(self.relation_oid(&format!("pg_catalog.{name}"))?),
         };
         let initial = self.catalog.initial_comment(self.database);
-        let mut all = self.catalog.comments().chain(initial.iter().map(|(key, text)| (key, *text)));
-        let found = all.find(|(key, _)| {
+        let is_meant = |key: &CommentKey| {
+            let key = catalog::derived_oids::shown_comment_key(*key);
             key.object == object && key.sub == 0 && class.is_none_or(|class| class == key.class)
-        });
+        };
+        let stored = match class {
+            Some(class) => self.catalog.comments_on(class, object).find(|(key, _)| is_meant(key)),
+            None => self.catalog.comments().find(|(key, _)| is_meant(key)),
+        };
+        let initial = initial.as_ref().map(|(key, text)| (key, *text));
+        let derived =
+            || catalog::derived_oids::comment_on_not_null(&self.catalog, object).or(initial);
+        let found = stored.or_else(|| derived().filter(|(key, _)| is_meant(key)));
         let of_type = || {
             use catalog::builtin::class::TYPE;
             use system_tables::type_comments::type_comments;
