@@ -393,9 +393,7 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             },
             value => read_text(&value, from, to, ctx),
         },
-        SqlType::Xid if let Datum::Int8(id) = value => Ok(Datum::Oid(
-            u32::try_from(id).unwrap_or_else(|_| datum::xid::of_transaction(id as u64)),
-        )),
+        SqlType::Xid if let Datum::Int8(id) = value => Ok(Datum::Oid(datum::xid::of_number(id))),
         SqlType::Bytea => match value {
             Datum::Int2(v) => Ok(Datum::bytea(v.to_be_bytes())),
             Datum::Int4(v) => Ok(Datum::bytea(v.to_be_bytes())),

@@ -274,3 +274,20 @@ fn field(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     check_items(&fields)?;
     Ok(defined.record(fields))
 }
+
+/// `p[0] = x`. A NULL point stays NULL, and a NULL coordinate changes nothing.
+pub(crate) fn register_points(r: &mut Registry) {
+    r.lenient("point_assign(point, int4, float8) point", |args, _| {
+        let at = subscript(&args[1])?;
+        let Some(value) = args[2].as_f64().filter(|_| !args[0].is_null()) else {
+            return Ok(args[0].clone());
+        };
+        let mut point = crate::geometry::point(args, 0)?;
+        match at {
+            0 => point.x = value,
+            1 => point.y = value,
+            _ => return Err(subscript_error("array subscript out of range")),
+        }
+        Ok(datum::Figure::Point(point).into())
+    });
+}

@@ -35,6 +35,10 @@ pub(crate) fn registry() -> Registry {
     r.volatility(Volatility::Immutable);
     hashes::register(r);
     system::counters::register(r);
+    r.volatility(Volatility::Immutable);
+    aggregates::steps::register(r);
+    assignment::register_points(r);
+    operators::compare::register_transaction_ids(r);
     markings::apply(r.definitions_mut());
     pins::apply(r.definitions_mut());
     registry

@@ -5,6 +5,7 @@ mod logic;
 mod ordered_set;
 mod range_union;
 mod statistics;
+pub(crate) mod steps;
 mod sum;
 pub(crate) mod vectors;
 

@@ -115,6 +115,9 @@ fn register_builders(r: &mut Registry) {
     for signature in ["json_object(text[], text[]) json", "jsonb_object(text[], text[]) jsonb"] {
         r.strict(signature, |args, call| {
             let (keys, values) = (array(args, 0)?, array(args, 1)?);
+            if keys.dims.len() > 1 || values.dims.len() > 1 {
+                return Err(SqlError::new("2202E", "wrong number of array subscripts"));
+            }
             if keys.len() != values.len() {
                 return Err(SqlError::new("2202E", "mismatched array dimensions"));
             }
@@ -139,6 +142,12 @@ fn build_object(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             out.push_str(", ");
         }
         let at = index * 2;
+        if pair[0].is_null()
+            && *call.result_type() == SqlType::Json
+            && call.ctx.types.version == datum::PgVersion::V18
+        {
+            return Err(SqlError::new("22004", "null value not allowed for object key"));
+        }
         if pair[0].is_null() {
             return Err(SqlError::invalid_parameter(format!(
                 "argument {}: key must not be null",

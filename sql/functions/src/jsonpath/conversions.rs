@@ -5,7 +5,7 @@ use super::{Evaluator, Item, Outcome, Stop, data_error, datetime};
 use datum::jsonpath::Conversion;
 use datum::{ColumnType, Datum, Jsonb, Numeric, SqlType};
 use expr::{BoundCast, CoercionContext};
-use sql_error::{SqlError, sqlstate};
+use sql_error::sqlstate;
 
 /// The most fractional digits of a second.
 const PRECISION_MAX: i32 = 6;
@@ -63,7 +63,8 @@ impl<'a> Evaluator<'_, 'a> {
 
     fn decimal(&self, method: Conversion, arguments: &[i32], item: &Item<'_>) -> Outcome<Numeric> {
         let scale = arguments.get(1).copied().unwrap_or(0);
-        let out_of_bounds = |message: String| Stop::Fatal(SqlError::invalid_parameter(message));
+        let out_of_bounds =
+            |message: String| data_error(sqlstate::INVALID_PARAMETER_VALUE, message);
         let to = match arguments.first().copied() {
             None => ColumnType::plain(SqlType::Numeric),
             Some(precision) if !(1..=1000).contains(&precision) => {

@@ -166,3 +166,12 @@ fn record_order(args: &[Datum], call: &Invocation<'_>) -> Result<Ordering> {
     }
     plain_order(args, call)
 }
+
+/// `pg_locks.transactionid` and `backend_xid` are of type `bigint`, and applications compare them with `pg_current_xact_id()::xid`.
+pub(crate) fn register_transaction_ids(r: &mut Registry) {
+    r.operator("int8 = xid bool", |args, _| {
+        Ok(Datum::Bool(
+            datum::xid::of_number(crate::args::int8(args, 0)?) == crate::args::oid(args, 1)?,
+        ))
+    });
+}

@@ -361,6 +361,12 @@ impl Parser<'_> {
             Tok::Op(_) | Tok::Int(_) | Tok::Decimal(_) => self.signed_number()?,
             _ if self.at_word("operator") => self.operator_name()?,
             _ if self.at_one_of(&["true", "false", "on", "any"]) => self.label()?.name,
+            // The types after a function's name are ignored, as in PostgreSQL.
+            _ if self.peek_at(1) == &Tok::LParen && matches!(self.peek_at(2), Tok::Word(_)) => {
+                let name = self.label()?.name;
+                self.parenthesised(|p| p.list(Self::type_name))?;
+                datum::keywords::quote_identifier(&name).into_owned()
+            }
             _ => return self.type_name().map(AttributeValue::Name),
         }))
     }

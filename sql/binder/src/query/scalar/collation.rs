@@ -215,9 +215,8 @@ pub(super) fn tell_function(
     }
     let (mut order, mut ctype) = (None, Ctype::default());
     match function.def.name {
-        "<" | "<=" | ">" | ">=" | "min" | "max" | "width_bucket" | "array_sort" => {
-            order = text_order(binder, collation, ty)?
-        }
+        "<" | "<=" | ">" | ">=" | "min" | "max" | "width_bucket" | "array_sort"
+        | "array_larger" | "array_smaller" => order = text_order(binder, collation, ty)?,
         "=" | "<>" if is_harmless(binder, collation) => {}
         "=" | "<>" => _ = single(binder, collation, "string comparison")?,
         name @ ("lower" | "upper" | "initcap" | "casefold") => {
