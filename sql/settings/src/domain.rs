@@ -43,6 +43,15 @@ fn in_domain(spec: &Spec, value: &str, style: DateStyle) -> SqlResult<String> {
             .ok_or_else(|| {
                 invalid(spec, value).with_hint(format!("Available values: {}.", values.join(", ")))
             }),
+        Domain::Words(known) => {
+            let is_known =
+                |word: &str| known.iter().any(|own| own.eq_ignore_ascii_case(word.trim_blanks()));
+            match value.is_empty() || value.split(',').all(is_known) {
+                true => Ok(value.to_ascii_lowercase()),
+                false => Err(invalid(spec, value)
+                    .with_hint(format!("Available values: {}.", known.join(", ")))),
+            }
+        }
         Domain::TimeZone => parse_zone(value).map(|(name, _)| name).ok_or_else(|| {
             SqlError::new("22023", format!("invalid value for parameter \"TimeZone\": \"{value}\""))
         }),

@@ -98,6 +98,7 @@ pub(super) fn role_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
             let mut missing = Vec::new();
             for name in names {
                 match (resolve_role(binder, name), name) {
+                    (Ok(oid), _) if roles.contains(&oid) => {}
                     (Ok(oid), _) => roles.push(oid),
                     (Err(_), RoleSpec::Name(name)) if *if_exists => missing.push(name.name.clone()),
                     (Err(error), _) => return Err(error),
@@ -105,7 +106,7 @@ pub(super) fn role_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
             }
             Ok(ddl(DdlPlan::DropRoles { roles, missing }, "DROP ROLE"))
         }
-        Stmt::GrantRole { roles, to, options, grantor, revoke, cascade } => {
+        Stmt::GrantRole { roles, to, options, grantor, revoke, cascade, alters_group } => {
             let grantor = match grantor {
                 Some(grantor) => membership_grantor(binder, grantor, *revoke)?,
                 None => None,
@@ -120,7 +121,8 @@ pub(super) fn role_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
                 revoke: *revoke,
                 cascade: *cascade,
             };
-            Ok(ddl(plan, if *revoke { "REVOKE ROLE" } else { "GRANT ROLE" }))
+            let tag = if *revoke { "REVOKE ROLE" } else { "GRANT ROLE" };
+            Ok(ddl(plan, if *alters_group { "ALTER ROLE" } else { tag }))
         }
         Stmt::Grant(grant) => bind_grant(binder, grant),
         Stmt::ReassignOwned { roles, to } => {

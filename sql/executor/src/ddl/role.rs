@@ -51,6 +51,11 @@ pub(super) fn apply(
                 grant(*of, &[oid], plain, None)?;
             }
             grant(oid, creator.as_slice(), only_admin, Some(BOOTSTRAP_ROLE))?;
+            let wanted = ctx.eval().setting("createrole_self_grant")?;
+            if !wanted.is_empty() {
+                let [inherit, set] = ["inherit", "set"].map(|word| Some(wanted.contains(word)));
+                grant(oid, creator.as_slice(), MembershipOptions { inherit, set, ..plain }, None)?;
+            }
             grant(oid, members, plain, None)?;
             for member in admins {
                 // The creator has the option already, and cannot grant it to itself.

@@ -27,11 +27,11 @@ pub(super) const OF_SESSIONS: &[Spec] = &[
     hint("compute_query_id", "auto", Enum(&["auto", "regress", "on", "off"])),
     hint("cpu_index_tuple_cost", "0.005", Real { min: 0.0, max: 1.797e308 }),
     hint("cpu_operator_cost", "0.0025", Real { min: 0.0, max: 1.797e308 }),
-    unchangeable(
+    user(
         "createrole_self_grant",
         "",
-        Text,
-        "The creator of a role gets only the ADMIN option.",
+        Domain::Words(&["inherit", "set"]),
+        "The options, set or inherit, with which a role with CREATEROLE becomes a member of the roles that it creates.",
     ),
     hint("cursor_tuple_fraction", "0.1", Real { min: 0.0, max: 1.0 }),
     hint("debug_discard_caches", "0", int(0, 0, Unit::None)),

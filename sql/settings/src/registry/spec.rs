@@ -14,6 +14,8 @@ pub enum Domain {
         max: f64,
     },
     Enum(&'static [&'static str]),
+    /// Any of these, with commas between them.
+    Words(&'static [&'static str]),
     Text,
     /// Checked and normalised by a rule of its own, in `domain.rs`.
     TimeZone,

@@ -32,6 +32,7 @@ impl Settings {
                 | Domain::ClientEncoding
                 | Domain::CausalToken
                 | Domain::BackupUrl
+                | Domain::Words(_)
                 | Domain::Login
                 | Domain::Localities
                 | Domain::TextSearchConfig

@@ -239,6 +239,8 @@ pub enum Stmt {
         grantor: Option<RoleSpec>,
         revoke: bool,
         cascade: bool,
+        /// It is written as ALTER GROUP, which has another command tag.
+        alters_group: bool,
     },
     Grant(Box<GrantStmt>),
     ReassignOwned {

@@ -52,7 +52,7 @@ impl Parser<'_> {
             ));
         }
         let roles = privileges.into_iter().map(|item| item.name).collect();
-        Ok(Stmt::GrantRole { roles, to, options, grantor, revoke, cascade })
+        Ok(Stmt::GrantRole { roles, to, options, grantor, revoke, cascade, alters_group: false })
     }
 
     /// `ADMIN OPTION, INHERIT TRUE, SET FALSE`

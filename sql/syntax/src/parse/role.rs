@@ -124,6 +124,7 @@ impl Parser<'_> {
                 grantor: None,
                 revoke,
                 cascade: false,
+                alters_group: true,
             });
         }
         self.accept_word("with");
