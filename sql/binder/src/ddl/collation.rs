@@ -51,7 +51,10 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
     for (option, value) in options {
         let Some(at) = OPTIONS.iter().position(|own| *own == option.name) else {
             let message = format!("collation attribute \"{}\" not recognized", option.name);
-            return Err(binder.error(sqlstate::SYNTAX_ERROR, message, option.pos));
+            return Err(match option.name == "rules" {
+                true => SqlError::unsupported("a collation with RULES"),
+                false => binder.error(sqlstate::SYNTAX_ERROR, message, option.pos),
+            });
         };
         if values[at].replace(value).is_some() {
             return Err(binder.error(
@@ -87,7 +90,7 @@ fn collation_locale(binder: &mut Binder<'_>, options: &[(Ident, ObjectName)]) ->
         )
     };
     let mut locale = match is_icu(provider, "collation")? {
-        true => Locale::icu(locale.ok_or_else(|| required("locale"))?)?,
+        true => Locale::icu_or_root(locale.ok_or_else(|| required("locale"))?)?,
         false => Locale::libc(
             lc_collate.or(locale).ok_or_else(|| required("lc_collate"))?,
             lc_ctype.or(locale).ok_or_else(|| required("lc_ctype"))?,

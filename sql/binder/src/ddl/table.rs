@@ -279,8 +279,11 @@ pub(super) fn new_column(
             }
         }
     }
-    let sources = [column.default.is_some(), column.auto.is_some(), column.generated.is_some()];
-    if sources.into_iter().filter(|is_given| *is_given).count() > 1 {
+    let is_computed = |own: &&ColumnConstraint| {
+        matches!(own, ColumnConstraint::Identity { .. } | ColumnConstraint::Generated { .. })
+    };
+    let computed = clause.constraints.iter().filter(is_computed).count();
+    if computed + usize::from(column.default.is_some() || serial) > 1 {
         let message = format!(
             "more than one of default, identity and generation expression specified for column \"{}\" of table \"{table}\"",
             column.name
@@ -336,13 +339,7 @@ pub(super) fn stored_default(
     ty: &ColumnType,
 ) -> Result<BoundSql> {
     binder.push_level(Scope::default(), Clause::Default);
-    let bound = match &text.expr.kind {
-        syntax::ast::ExprKind::Column(_) => {
-            let message = "cannot use column reference in DEFAULT expression";
-            Err(binder.error("0A000", message, text.expr.pos))
-        }
-        _ => binder.noting(|b| bind_expr(b, &text.expr)),
-    };
+    let bound = binder.noting(|b| bind_expr(b, &text.expr));
     let level = binder.pop_level();
     let (bound, notes) = bound?;
     if !level.subqueries.is_empty() {

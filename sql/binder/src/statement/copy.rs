@@ -125,7 +125,15 @@ fn copy_from(binder: &mut Binder<'_>, copy: &CopyStmt, target: Target) -> Result
                 let message = "cannot use subquery in COPY FROM WHERE condition";
                 return Err(SqlError::new("0A000", message));
             }
-            Some(bound?)
+            let bound = bound?;
+            // The filter runs before they are computed.
+            let is_generated =
+                |at: &usize| table.columns.get(*at).is_some_and(|own| own.generated.is_some());
+            if bound.columns().iter().any(is_generated) {
+                let message = "generated columns are not supported in COPY FROM WHERE conditions";
+                return Err(SqlError::new("42P10", message));
+            }
+            Some(bound)
         }
         None => None,
     };
@@ -222,24 +230,17 @@ fn copy_options(
     let mut options = CopyOptions::of(format);
     let mut escape = None;
     for (at, (name, value)) in given.iter().enumerate() {
+        if given[..at].iter().any(|(earlier, _)| earlier.name == name.name) {
+            return Err(binder.error("42601", "conflicting or redundant options", name.pos));
+        }
         match name.name.as_str() {
             "default" | "on_error" | "reject_limit" | "log_verbosity" => {
-                if given[..at].iter().any(|(earlier, _)| earlier.name == name.name) {
-                    let message = "conflicting or redundant options";
-                    return Err(binder.error("42601", message, name.pos));
-                }
                 loading_option(binder, &mut options, name, value, from)?;
             }
             "format" => {}
             "delimiter" => options.delimiter = copy_char("delimiter", value)?,
             "null" => options.null = value.text().unwrap_or("").to_string(),
-            "header" => {
-                options.header = match value.text() {
-                    Some(text) if text.eq_ignore_ascii_case("match") => CopyHeader::Match,
-                    _ if option_is_on(value) => CopyHeader::Present,
-                    _ => CopyHeader::None,
-                };
-            }
+            "header" => options.header = header_option(value, from)?,
             "quote" => options.quote = copy_char("quote", value)?,
             "escape" => escape = Some(copy_char("escape", value)?),
             "freeze" => options.freeze = option_is_on(value),
@@ -268,6 +269,16 @@ fn copy_options(
     check_copy_options(&options, given, from)?;
     check_loading_options(&options, from)?;
     Ok(options)
+}
+
+fn header_option(value: &OptionValue, from: bool) -> Result<CopyHeader> {
+    match value.text().map(str::to_ascii_lowercase).as_deref() {
+        Some("match") if from => Ok(CopyHeader::Match),
+        Some("match") => Err(SqlError::new("0A000", "cannot use \"match\" with HEADER in COPY TO")),
+        None | Some("true" | "on" | "1" | "t" | "yes" | "y") => Ok(CopyHeader::Present),
+        Some("false" | "off" | "0" | "no") => Ok(CopyHeader::None),
+        Some(_) => Err(SqlError::syntax("header requires a Boolean value or \"match\"")),
+    }
 }
 
 /// DEFAULT, ON_ERROR, REJECT_LIMIT or LOG_VERBOSITY.

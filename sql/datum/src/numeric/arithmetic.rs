@@ -81,7 +81,11 @@ pub(crate) fn checked(n: Numeric) -> Result<Numeric> {
     if let Repr::Large(large) = &n.0 {
         // 3.3219 bits to the digit: far below the limit nothing is counted.
         let digits = large.mantissa.bits() as f64 / std::f64::consts::LOG2_10;
-        if digits - f64::from(large.scale) > WEIGHT_DIGITS_MAX as f64 {
+        let is_near = digits - f64::from(large.scale) > WEIGHT_DIGITS_MAX as f64;
+        if is_near
+            && (digits > 2.0 * WEIGHT_DIGITS_MAX as f64
+                || n.digits_before_point() > WEIGHT_DIGITS_MAX as i64)
+        {
             return Err(overflow());
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::{ArrayDim, ArrayValue, ColumnType, Datum, Result, SqlType, TypeContext};
 use sql_error::{SqlError, sqlstate};
+use std::num::IntErrorKind;
 
 /// Most dimensions of an array (`MAXDIM`).
 const DIMS_MAX: usize = 6;
@@ -89,9 +90,13 @@ impl Reader<'_> {
                 .ok_or_else(|| self.malformed("Missing \"]\" in array dimensions."))?;
             let (lower, upper) = inside.split_once(':').unwrap_or(("1", inside));
             let parse = |s: &str| {
-                s.trim_blanks()
-                    .parse::<i32>()
-                    .map_err(|_| self.malformed("Missing array dimension value."))
+                s.trim_blanks().parse::<i32>().map_err(|error| match error.kind() {
+                    IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => SqlError::new(
+                        sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                        "array bound is out of integer range",
+                    ),
+                    _ => self.malformed("Missing array dimension value."),
+                })
             };
             let (lower, upper) = (parse(lower)?, parse(upper)?);
             if upper < lower {

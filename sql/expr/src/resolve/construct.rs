@@ -452,6 +452,13 @@ impl Resolver<'_> {
             )?;
             return self.resolve_scalar(function, vec![array, index], position);
         }
+        if function.is_some() && subscripts.iter().any(|own| matches!(own, Subscript::Slice { .. }))
+        {
+            return Err(SqlError::unsupported_text(
+                "slices of fixed-length arrays not implemented",
+            )
+            .at(position));
+        }
         let element = array.sql_type().element_type().ok_or_else(|| {
             SqlError::datatype_mismatch(format!(
                 "cannot subscript type {} because it does not support subscripting",

@@ -11,6 +11,7 @@
 
 pub mod path_call;
 pub mod table_call;
+mod time_zone;
 
 pub use path_call::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
 pub use table_call::table_function;

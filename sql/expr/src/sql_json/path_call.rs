@@ -3,6 +3,7 @@
 //! A DEFAULT that is not a constant must run only when it is needed, so such a call becomes
 //! `CASE WHEN outcome(..) = EMPTY THEN default ELSE value(..) END`.
 
+use super::time_zone::depends_on_zone;
 use super::{Function, call, prints_alike};
 use crate::error::Result;
 use crate::resolve::Resolver;
@@ -93,9 +94,8 @@ impl PathCall {
     /// 0A000 if volatile operands would be evaluated twice; 54001 if the statement grows too much.
     pub fn into_expr(self, resolver: &Resolver<'_>) -> Result<Expr> {
         let Self { document, path, options, column, defaults, variables, ty } = self;
-        let is_stable = may_use_session(&path)
-            || !prints_alike(&ty.ty)
-            || variables.iter().any(|arg| !prints_alike(arg.sql_type()));
+        let is_stable =
+            !prints_alike(&ty.ty) || may_use_session(options.function, &path, &variables);
         let column = column.map_or_else(|| Expr::null(SqlType::Text), Expr::text);
         let mut args = vec![document, path, Expr::int4(options.encode()), column];
         let mut computed = Vec::new();
@@ -125,14 +125,30 @@ impl PathCall {
     }
 }
 
-/// Whether a path may read dates and times, which compare and print by the session's settings.
-fn may_use_session(path: &Expr) -> bool {
-    path.as_const().is_none_or(|path| {
-        // Keys are printed in quotes, so these match only methods and the insides of strings.
-        let text = match path {
-            Datum::Null => return false,
-            path => datum::text::to_string(path, &SqlType::Jsonpath, &TypeContext::default()),
-        };
-        text.contains(".date") || text.contains(".time")
-    })
+/// Whether the session's settings may change how a call compares or prints its dates and times.
+fn may_use_session(function: PathFunction, path: &Expr, variables: &[Expr]) -> bool {
+    // JSON_VALUE prints them as text. In JSON, only a variable of type `timestamptz` takes the session's zone.
+    let prints_text = function == PathFunction::Value;
+    let is_fixed = |ty: &SqlType| {
+        use SqlType::{Date, Time, Timestamp, Timetz};
+        prints_alike(ty) || !prints_text && matches!(ty, Date | Time | Timetz | Timestamp)
+    };
+    if !variables.iter().all(|arg| is_fixed(arg.sql_type())) {
+        return true;
+    }
+    match path.as_const() {
+        Some(Datum::Null) => false,
+        Some(Datum::Jsonpath(path)) if !prints_text => {
+            let pairs = variables.chunks_exact(2);
+            let named =
+                pairs.filter_map(|pair| Some((pair[0].as_const()?.as_str()?, pair[1].sql_type())));
+            depends_on_zone(path, &Vec::from_iter(named))
+        }
+        Some(path) => {
+            // Keys are printed in quotes, so these match only methods and the insides of strings.
+            let text = datum::text::to_string(path, &SqlType::Jsonpath, &TypeContext::default());
+            text.contains(".date") || text.contains(".time")
+        }
+        None => true,
+    }
 }

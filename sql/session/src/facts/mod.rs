@@ -181,9 +181,7 @@ impl SessionFacts for Facts {
     }
 
     fn nextval(&self, sequence: u32) -> expr::Result<i64> {
-        if !catalog::temporary::is_temporary(sequence) || self.txn.options().as_of.is_some() {
-            self.refuse_if_read_only("nextval()")?;
-        }
+        self.refuse_if_read_only_for(sequence, "nextval()")?;
         let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
         self.scope.authority.authorize_nextval(sequence, &self.scope.catalog)?;
         self.next_value(descriptor)

@@ -99,6 +99,18 @@ impl Facts {
         Ok(())
     }
 
+    /// A read-only transaction may change a temporary sequence, unless it reads the past.
+    pub(crate) fn refuse_if_read_only_for(
+        &self,
+        sequence: u32,
+        function: &str,
+    ) -> expr::Result<()> {
+        match catalog::temporary::is_temporary(sequence) && self.txn.options().as_of.is_none() {
+            true => Ok(()),
+            false => self.refuse_if_read_only(function),
+        }
+    }
+
     pub(crate) fn set_value(
         &self,
         sequence: &Arc<SequenceDescriptor>,
@@ -134,7 +146,7 @@ impl SequenceAccess for Facts {
     }
 
     fn setval(&self, sequence: u32, value: i64, is_called: bool) -> expr::Result<i64> {
-        self.refuse_if_read_only("setval()")?;
+        self.refuse_if_read_only_for(sequence, "setval()")?;
         let descriptor = sequence::expect(&self.scope.catalog, sequence)?;
         self.scope.require(Privileges::UPDATE, Securable::Relation(sequence))?;
         self.set_value(descriptor, SequenceState { last_value: value, is_called })?;
@@ -146,11 +158,12 @@ impl SequenceAccess for Facts {
 
     fn lastval(&self) -> expr::Result<i64> {
         let memory = self.core.sequences.lock();
-        if let Some(last) = memory.last {
+        let last = memory.last.filter(|oid| self.scope.catalog.sequence(*oid).is_some());
+        if let Some(last) = last {
             self.scope
                 .require(Privileges::USAGE | Privileges::SELECT, Securable::Relation(last))?;
         }
-        memory.last.and_then(|last| memory.current.get(&last).copied()).ok_or_else(|| {
+        last.and_then(|last| memory.current.get(&last).copied()).ok_or_else(|| {
             SqlError::new(
                 sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                 "lastval is not yet defined in this session",

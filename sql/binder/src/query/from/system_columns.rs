@@ -14,7 +14,7 @@ use super::partitions::with_partitions;
 use super::virtual_columns::with_expressions_of;
 use super::{Source, stored_table};
 use crate::query::scalar::column::{read_column, unless_absent};
-use crate::scope::{Presence, ROW_VERSION, Scope, ScopeColumn, ScopeTable};
+use crate::scope::{Clause, Presence, ROW_VERSION, Scope, ScopeColumn, ScopeTable};
 use crate::state::Binder;
 use catalog::{Oid, Privileges, RowKey, TableDescriptor};
 use core_domain::TxnId;
@@ -237,8 +237,9 @@ pub(crate) fn system_column(
         let row = part("tableoid")?.zip(part("ctid")?).zip(part("xmin")?);
         return Ok(row.map(|((table, tid), xmin)| Expr::commit_timestamp([table, tid, xmin])));
     }
-    let known = ["tableoid", "ctid", "xmin", "xmax", "cmin", "cmax"];
-    let Some(column) = known.into_iter().find(|own| *own == name.name) else { return Ok(None) };
+    let Some(column) = catalog::SYSTEM_COLUMNS.into_iter().find(|own| *own == name.name) else {
+        return Ok(None);
+    };
     let Some(Found { level, relation, position, presence }) =
         find_system_column(binder, qualifier, name)?
     else {
@@ -254,7 +255,12 @@ pub(crate) fn system_column(
     let table = catalog.table(relation);
     let covers_others = table.is_some_and(|own| own.covers_others());
     let what = match column {
-        "tableoid" if binder.policies.is_off || !covers_others => {
+        // The rows of a child or a partition are tested by its own copy of a check.
+        "tableoid"
+            if binder.policies.is_off
+                || !covers_others
+                || binder.levels[level].clause == Clause::Check =>
+        {
             let oid = Expr::constant(Datum::Oid(relation), SqlType::Oid);
             return Ok(unless_absent(binder, level, presence, oid));
         }

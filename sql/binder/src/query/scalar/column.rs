@@ -1,5 +1,6 @@
 //! References to columns and whole rows.
 
+use super::row_expr::name_in_definition;
 use super::spelling::suggest_column;
 use crate::query::from::system_columns::system_column;
 use crate::scope::{Presence, ScopeTable, Witnesses, make_outer};
@@ -24,6 +25,9 @@ pub(super) fn bind_column(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<Ex
             }
             if let Some(system) = system_column(binder, &[], name)? {
                 return Ok(system);
+            }
+            if let Some(value) = name_in_definition(binder, name)? {
+                return Ok(value);
             }
             let message = format!("column \"{}\" does not exist", name.name);
             Err(suggest_column(

@@ -33,23 +33,28 @@ pub(crate) fn as_domain(binder: &mut Binder<'_>, expr: Expr, to: &ColumnType) ->
     Ok(checked(expr, to, constraints))
 }
 
-/// `value`, or NULL where it fails a check of the domain `ty`. `None` if that cannot be tested beforehand.
-pub(crate) fn null_unless_valid(
+/// `value`, or `fallback` where it fails a check of the domain `ty`. `None` if that cannot be tested beforehand.
+pub(crate) fn valid_or(
     binder: &mut Binder<'_>,
     value: &Expr,
+    fallback: &Expr,
     ty: &ColumnType,
 ) -> Result<Option<Expr>> {
     let (mut branches, mut next) = (Vec::new(), type_constraints(binder, ty)?);
     while let Some(constraints) = next {
         let TypeConstraints::Domain { base, rules } = constraints else { return Ok(None) };
         for (_, mut check) in rules.checks.into_iter().rev() {
-            binder.resolver.grow(value.size() * check.size())?;
+            binder.resolver.grow(value.size() * check.size() + fallback.size())?;
             check.transform(&mut |part| {
                 if let Expr::Column { .. } = part {
                     *part = value.clone();
                 }
             });
-            branches.insert(0, (Expr::Not(Box::new(check)), Expr::null(value.ty().clone())));
+            branches.insert(0, (Expr::Not(Box::new(check)), fallback.clone()));
+        }
+        if rules.not_null && !fallback.as_const().is_some_and(datum::Datum::is_null) {
+            let arg = Box::new(binder.resolver.repeat(value)?);
+            branches.insert(0, (Expr::IsNull { arg, negated: false }, fallback.clone()));
         }
         next = base.map(|own| *own);
     }

@@ -4,11 +4,12 @@ use super::bind_expr;
 use crate::scope::{Clause, Scope, ScopeColumn, ScopeTable};
 use crate::state::Binder;
 use catalog::{Oid, TableDescriptor};
-use datum::ColumnType;
+use datum::{ColumnType, SqlType};
 use expr::Expr;
 use plan::Collation;
 use sql_error::sqlstate;
 use syntax::Result;
+use syntax::ast::Ident;
 
 /// A column of a table that is being made, as its expressions see it.
 #[derive(Clone, Debug)]
@@ -58,6 +59,44 @@ pub(crate) fn expr_without_subquery(
         return Err(binder.error(sqlstate::FEATURE_NOT_SUPPORTED, message, ast.pos));
     }
     Ok(bound)
+}
+
+/// A `name` that no column of the scope has, in an expression that a table stores.
+///
+/// # Errors
+/// What PostgreSQL answers for a column or a system column that this kind of expression must not read.
+pub(super) fn name_in_definition(binder: &Binder<'_>, name: &Ident) -> Result<Option<Expr>> {
+    let Some(level) = binder.levels.first() else { return Ok(None) };
+    let column = name.name.as_str();
+    // The check of a domain has a row without a name.
+    let has_table = level.scope.tables.iter().any(|own| !own.alias.is_empty());
+    let (state, message) = match level.clause {
+        Clause::Default => {
+            ("0A000", "cannot use column reference in DEFAULT expression".to_owned())
+        }
+        Clause::PartitionBound => {
+            ("0A000", "cannot use column reference in partition bound expression".to_owned())
+        }
+        _ if !has_table || !catalog::SYSTEM_COLUMNS.contains(&column) => return Ok(None),
+        // Its value is known once the table exists.
+        Clause::Check if column == "tableoid" => return Ok(Some(Expr::null(SqlType::Oid))),
+        Clause::Check => (
+            "42P10",
+            format!("system column \"{column}\" reference in check constraint is invalid"),
+        ),
+        Clause::Generated if column == "tableoid" => {
+            ("0A000", "tableoid in a generation expression is not supported".to_owned())
+        }
+        Clause::Generated => (
+            "42P10",
+            format!("cannot use system column \"{column}\" in column generation expression"),
+        ),
+        Clause::IndexPredicate => {
+            ("0A000", "index creation on system columns is not supported".to_owned())
+        }
+        _ => return Ok(None),
+    };
+    Err(binder.error(state, message, name.pos))
 }
 
 /// The row of a stored table, for what ALTER TABLE adds.

@@ -3,7 +3,7 @@
 use super::{is_string, json_cast, json_operand, json_returning};
 use crate::query::scalar::bind_expr;
 use crate::query::scalar::collation::collated;
-use crate::query::scalar::domains::as_domain;
+use crate::query::scalar::domains::{as_domain, valid_or};
 use crate::state::Binder;
 use datum::{ColumnType, SqlType};
 use expr::sql_json::{Behavior, PathCall, PathFunction, PathOptions, Wrapper};
@@ -104,12 +104,16 @@ pub(super) fn json_path_result(
         json_fallback(binder, call, clauses.on_empty, "ON EMPTY", function, &base)?,
         json_fallback(binder, call, clauses.on_error, "ON ERROR", function, &base)?,
     ];
+    let fallback = match options.on_error {
+        Behavior::Null => Some(Expr::null(base.clone())),
+        _ => defaults[1].clone(),
+    };
     let (column, at) = (column.map(str::to_owned), binder.at(pos));
     let value = PathCall { document, path, options, column, defaults, variables, ty: base }
         .into_expr(&binder.resolver)
         .map_err(|error| error.at(at))?;
-    if options.on_error == Behavior::Null
-        && let Some(valid) = crate::query::scalar::domains::null_unless_valid(binder, &value, &ty)?
+    if let Some(fallback) = fallback
+        && let Some(valid) = valid_or(binder, &value, &fallback, &ty)?
     {
         return as_domain(binder, valid, &ty);
     }
