@@ -12,13 +12,14 @@ use catalog::{Catalog, FunctionResults, IndexDescriptor, Oid, Result, TableDescr
 use sql_error::SqlError;
 
 /// One of these is in each call whose result [`FunctionResults::ReleasedHashes`] corrects.
-const CORRECTED_WORDS: [&str; 12] = [
+const CORRECTED_WORDS: [&str; 13] = [
     "^",
     "pow",
     "extract",
     "date_part",
     "width_bucket",
     "ts_rewrite",
+    "ts_headline",
     "show_trgm",
     "to_char",
     "to_date",

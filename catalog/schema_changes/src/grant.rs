@@ -56,6 +56,9 @@ pub fn grant(
     if possible.is_empty() || (wanted.is_some() && possible != asked) {
         warn_of_shortfall(change, grant, object, possible.is_empty());
     }
+    if matches!(object, Securable::Column(_, id) if id.is_of_system_column()) {
+        change.require_upgraded("privileges on system columns")?;
+    }
     change_acl(change, grant, object, grantor, possible)?;
     if let (true, Securable::Relation(relation)) = (grant.is_revoke, object) {
         let columns: Vec<_> = change.catalog.column_acls(relation).map(|(id, _)| id).collect();

@@ -16,6 +16,9 @@ pub fn create_routine(
     if new.cast().is_none() {
         change.expect_schema(new.schema, &new.name)?;
     }
+    if new.aliased_built_in().is_some() {
+        change.require_upgraded("functions in LANGUAGE internal")?;
+    }
     new.database = change.database;
     let Some(old) = with_same_signature(change, &new) else {
         let (oid, schema) = (change.allocate_oid(), new.schema);

@@ -49,12 +49,13 @@ pub fn run_on_commit(
     })
 }
 
-/// Drops the temporary triggers and routines whose functions or types another session has dropped.
+/// Drops the temporary triggers and routines whose functions, types or schemas another session has dropped.
 fn drop_temporary_orphans(change: &mut CatalogChange) -> Result<()> {
     let catalog = &change.catalog;
     let is_gone = |oid| catalog.routine(oid).is_none() && catalog.type_place(0, oid).is_none();
     let routines = session_layer::temporary_routines(catalog).filter(|own| {
         own.types().filter_map(ColumnType::defined_oid).chain(own.routines_used()).any(is_gone)
+            || catalog.schema_name(own.schema).is_none()
     });
     let mut orphans: Vec<_> = routines.map(|own| Object::Routine(own.oid)).collect();
     for relation in session_layer::temporary_relations(catalog) {
@@ -95,7 +96,13 @@ pub fn check_persistence(change: &CatalogChange) -> Result<()> {
             }
             ObjectKey::Routine(oid) => {
                 let Some(routine) = change.catalog.routine(oid) else { continue };
-                check_place(oid, routine.schema)?;
+                if is_temporary(oid) != routine.belongs_to_session() {
+                    check_place(oid, routine.schema)?;
+                }
+                if is_temporary(oid) && !is_temporary(routine.schema) && routine.is_syntax() {
+                    let what = "an operator or a cast for the row type of a temporary relation";
+                    return Err(SqlError::unsupported(what));
+                }
                 check_types(oid, routine.types())?;
             }
             ObjectKey::Type(oid) => change

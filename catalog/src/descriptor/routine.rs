@@ -55,7 +55,7 @@ pub enum RoutineKind {
 pub enum Language {
     Sql,
     Plpgsql,
-    /// Of aggregates, operators and casts, which have no body.
+    /// Of aggregates, operators and casts, which have no body, and of [aliases](RoutineDescriptor::aliased_built_in).
     Internal,
 }
 
@@ -128,6 +128,21 @@ pub enum FunctionRef {
 }
 
 impl RoutineDescriptor {
+    /// Whether it ends with the session. As in PostgreSQL, a routine cannot outlive a temporary row type in its signature.
+    pub fn belongs_to_session(&self) -> bool {
+        use crate::temporary::is_temporary;
+        is_temporary(self.schema)
+            || self.types().any(|ty| ty.defined_oid().is_some_and(is_temporary))
+    }
+
+    /// The built-in function that a user's function in `LANGUAGE internal` names.
+    pub fn aliased_built_in(&self) -> Option<&str> {
+        let is_alias = self.language == Language::Internal
+            && matches!(self.kind, RoutineKind::Function)
+            && !(1..crate::FIRST_NORMAL_OID).contains(&self.oid);
+        is_alias.then_some(&self.body)
+    }
+
     /// A function that returns void, with PostgreSQL's defaults. `create_routine` sets its OID, database and owner.
     pub fn new(schema: Oid, name: impl Into<String>, language: Language) -> Self {
         Self {

@@ -25,6 +25,18 @@ use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 )]
 pub struct ColumnId(pub u16);
 
+impl ColumnId {
+    /// What the ACL of a system column is stored under: its negative `attnum`.
+    pub fn of_system_column(name: &str) -> Option<Self> {
+        let place = crate::SYSTEM_COLUMNS.iter().rev().position(|own| *own == name)?;
+        Some(Self(u16::MAX - place as u16))
+    }
+
+    pub fn is_of_system_column(self) -> bool {
+        usize::from(u16::MAX - self.0) < crate::SYSTEM_COLUMNS.len()
+    }
+}
+
 /// An index's number within its table's keyspace. The rows themselves are index 1.
 pub type IndexId = u32;
 

@@ -79,6 +79,9 @@ pub struct DomainDescriptor {
     #[serde(with = "column_type_serde")]
     pub base: ColumnType,
     pub not_null: bool,
+    /// If CONSTRAINT gave one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_null_name: Option<String>,
     /// SQL text.
     pub default: Option<BoundSql>,
     /// In the order of their names, in which they are tested.
@@ -209,6 +212,7 @@ impl DomainDescriptor {
     /// The name of the NOT NULL constraint of the domain called `domain`, if it has one.
     pub fn not_null_name(&self, domain: &str) -> Option<String> {
         let is_taken = |name: &str| self.checks.iter().any(|check| check.name == name);
-        self.not_null.then(|| free_name(domain, "", "not_null", is_taken))
+        let chosen = || free_name(domain, "", "not_null", is_taken);
+        self.not_null.then(|| self.not_null_name.clone().unwrap_or_else(chosen))
     }
 }

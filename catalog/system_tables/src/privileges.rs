@@ -7,7 +7,7 @@ use catalog::acl::{Acl, AclItem, PUBLIC};
 use catalog::snapshot::role_graph;
 use catalog::types::TypeKind;
 use catalog::{Catalog, Oid, Privileges, Relation, Securable, VirtualTable};
-use datum::{Datum, SqlType};
+use datum::{Datum, PgVersion, SqlType};
 use syntax::schema::SecurableKind;
 
 pub(crate) fn rows_of(name: &str) -> Option<Rows> {
@@ -30,11 +30,32 @@ pub(crate) fn acl_column(object: Securable, catalog: &Catalog) -> Option<Datum> 
 }
 
 /// The value of `relacl`.
-pub(crate) fn relation_acl(oid: Oid, catalog: &Catalog, context: &VirtualContext) -> Option<Datum> {
+pub(crate) fn relation_acl(oid: Oid, catalog: &Catalog, version: PgVersion) -> Option<Datum> {
     let object = Securable::Relation(oid);
     let acl = catalog.explicit_acl(object)?;
     let owner = (catalog.kind_of(object) == SecurableKind::Table).then(|| catalog.owner(object));
-    Some(array(&acl.shown_at(context.types.version, owner), catalog))
+    Some(array(&acl.shown_at(version, owner), catalog))
+}
+
+/// `pg_get_acl`: the ACL column of the object's row in the system catalog `class`.
+pub fn object_acl(
+    catalog: &Catalog,
+    version: PgVersion,
+    (class, oid, column): (Oid, Oid, i32),
+) -> Option<Datum> {
+    use catalog::builtin::class;
+    let object = match class {
+        class::RELATION if column == 0 => return relation_acl(oid, catalog, version),
+        class::RELATION => {
+            Securable::Column(oid, catalog::ColumnId(i16::try_from(column).ok()?.cast_unsigned()))
+        }
+        class::NAMESPACE => Securable::Schema(oid),
+        class::DATABASE => Securable::Database(oid),
+        class::PROC => Securable::Routine(oid),
+        class::TYPE => Securable::Type(oid),
+        _ => return None,
+    };
+    acl_column(object, catalog)
 }
 
 fn array(acl: &Acl, catalog: &Catalog) -> Datum {

@@ -120,7 +120,7 @@ fn pg_class(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
                 "relispopulated",
                 stored.and_then(|t| t.materialized.as_ref()).is_none_or(|view| view.is_populated),
             )
-            .put("relacl", privileges::relation_acl(oid, catalog, context))
+            .put("relacl", privileges::relation_acl(oid, catalog, context.types.version))
             .put("reloptions", options)
             .done()
     };

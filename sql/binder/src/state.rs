@@ -366,6 +366,10 @@ pub(crate) struct CteBinding {
     pub fields: Option<Vec<Field>>,
     /// How many of the last `fields` are no part of `*`: those of SEARCH and CYCLE, within the recursive term.
     pub unexpanded: usize,
+    /// The fields of the records in its columns, where they are known.
+    pub shapes: Vec<Option<std::sync::Arc<datum::RecordShape>>>,
+    /// False for a write without RETURNING.
+    pub has_rows: bool,
     pub references: usize,
     /// False before its turn in a WITH that is not recursive.
     pub defined: bool,
@@ -373,7 +377,16 @@ pub(crate) struct CteBinding {
 
 impl CteBinding {
     pub(crate) fn new(name: String, id: CteId, fields: Option<Vec<Field>>) -> Self {
-        Self { name, id, fields, unexpanded: 0, references: 0, defined: true }
+        Self {
+            name,
+            id,
+            fields,
+            unexpanded: 0,
+            shapes: Vec::new(),
+            has_rows: true,
+            references: 0,
+            defined: true,
+        }
     }
 
     pub(crate) fn is_visible(&self) -> bool {

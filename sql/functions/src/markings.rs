@@ -47,8 +47,12 @@ const VOLATILE: &[&str] = &[
 ];
 
 /// IMMUTABLE there, though they read the catalog or the time zone.
-const IMMUTABLE: &[&str] =
-    &["acldefault", "age(timestamp with time zone, timestamp with time zone)", "pg_partition_root"];
+const IMMUTABLE: &[&str] = &[
+    "acldefault",
+    "makeaclitem",
+    "age(timestamp with time zone, timestamp with time zone)",
+    "pg_partition_root",
+];
 
 /// An entry is a signature, or a name for all of its overloads.
 pub(crate) fn apply<'d>(definitions: impl Iterator<Item = &'d mut FunctionDef>) {

@@ -105,6 +105,7 @@ fn register_late(r: &mut Registry) {
     array_order::register(r);
     strings::bytes::register_late(r);
     strings::unicode::register_late(r);
+    strings::collated::register(r);
     times::register_late(r);
     sets::register_late(r);
     json::register_late(r);

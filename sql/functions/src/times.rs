@@ -197,7 +197,10 @@ fn zone_of_literal(name: &str) -> Result<TimeZone> {
             &datum::SqlType::Timetz.into(),
             &format!("00:00 {name}"),
             &datum::TypeContext::default(),
-        )?
+        )
+        .map_err(|_| {
+            SqlError::invalid_parameter(format!("numeric time zone \"{name}\" out of range"))
+        })?
     {
         return Ok(TimeZone::Fixed(offset));
     }

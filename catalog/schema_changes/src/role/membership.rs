@@ -150,7 +150,7 @@ fn check_new_member(change: &CatalogChange, role: Oid, member: Oid) -> Result<()
     if role == roles::DATABASE_OWNER || member == roles::DATABASE_OWNER {
         let what =
             "role \"pg_database_owner\" cannot have explicit members or be a member of any role";
-        return Err(SqlError::new(sqlstate::INVALID_GRANT_OPERATION, what));
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, what));
     }
     if role_graph::member_roles(&change.catalog, role).contains(&member) {
         let [role, member] = [role, member].map(|oid| change.catalog.role_name(oid));

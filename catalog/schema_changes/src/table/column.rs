@@ -73,6 +73,39 @@ fn has_shared_identity(change: &CatalogChange, partition: Oid, column: &str) -> 
         .any(|own| find(own, column).is_ok_and(|own| own.identity.is_some()))
 }
 
+/// Partitions share their parent's identity, so a change of it applies to the whole tree.
+fn expect_whole_identity(
+    change: &CatalogChange,
+    table: Oid,
+    column: &str,
+    verb: &str,
+) -> Result<()> {
+    if has_shared_identity(change, table, column) {
+        return Err(SqlError::new("42P16", format!("cannot {verb} a column of a partition")));
+    }
+    partition::refuse_only(
+        change,
+        table,
+        format!("cannot {verb} a column of only the partitioned table"),
+    )
+}
+
+/// # Errors
+/// 42601 if `column` of a partition takes its values from the identity of an ancestor.
+pub(super) fn refuse_shared_identity(
+    change: &CatalogChange,
+    table: Oid,
+    column: &str,
+) -> Result<()> {
+    if change.is_version_18() && !change.is_recursing && has_shared_identity(change, table, column)
+    {
+        let name = &change.table(table)?.name;
+        let message = format!("column \"{column}\" of relation \"{name}\" is an identity column");
+        return Err(SqlError::syntax(message));
+    }
+    Ok(())
+}
+
 /// Whether a domain forbids or replaces the NULL that old rows have in a new column, or must test its default.
 fn has_domain_rules(change: &CatalogChange, ty: &ColumnType) -> bool {
     contains_any_type(ty, &|oid| {
@@ -122,6 +155,9 @@ pub fn set_default(
     column: &str,
     default: Option<&BoundSql>,
 ) -> Result<()> {
+    if default.is_some() {
+        refuse_shared_identity(change, table, column)?;
+    }
     let (bound, sequences) = match default {
         Some(sql) => super::bind_default(change, sql),
         None => (None, Vec::new()),
@@ -316,6 +352,16 @@ pub fn add_identity(
     let edited = change.edit_table(table)?;
     let found = find(&edited, column)?;
     let relation = &edited.name;
+    if change.is_version_18() {
+        // A dump for version 15 has ONLY here.
+        if !found.not_null || edited.parent().is_some() {
+            expect_whole_identity(change, table, column, "add identity to")?;
+        }
+        if !found.ty.ty.is_integer() {
+            let what = "identity column type must be smallint, integer, or bigint";
+            return Err(SqlError::new("22023", what));
+        }
+    }
     if found.identity.is_some() {
         let what =
             format!("column \"{column}\" of relation \"{relation}\" is already an identity column");
@@ -347,6 +393,9 @@ pub fn drop_identity(
     column: &str,
     if_exists: bool,
 ) -> Result<()> {
+    if change.is_version_18() {
+        expect_whole_identity(change, table, column, "drop identity from")?;
+    }
     let mut sequence = None;
     let name = change.edit_table(table)?.name;
     edit_column(change, table, column, |column, _| {
@@ -370,6 +419,9 @@ pub fn drop_identity(
 /// # Errors
 /// 42703 if there is no such column, 55000 if it is no identity column.
 pub fn identity_sequence(change: &CatalogChange, table: Oid, column: &str) -> Result<Oid> {
+    if change.is_version_18() {
+        expect_whole_identity(change, table, column, "change the identity of")?;
+    }
     let table = change.edit_table(table)?;
     let about = format!("column \"{column}\" of relation \"{}\"", table.name);
     let (_, found) = table
@@ -387,6 +439,7 @@ pub fn set_identity_always(
     column: &str,
     always: bool,
 ) -> Result<()> {
+    identity_sequence(change, table, column)?;
     edit_column(change, table, column, |column, relation| match &mut column.identity {
         Some(identity) => {
             identity.always = always;
@@ -420,7 +473,8 @@ pub fn drop_expression(change: &mut CatalogChange, table: Oid, column: &str) -> 
         change,
         table,
         "ALTER TABLE / DROP EXPRESSION must be applied to child tables too",
-    )?;
+    )
+    .map_err(|error| SqlError::new("0A000", &error.message))?;
     partition::in_covered(change, table, |change, own| drop_expression(change, own, column))?;
     edit_column(change, table, column, |column, relation| {
         if column.is_virtual() {

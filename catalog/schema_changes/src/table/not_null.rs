@@ -136,6 +136,7 @@ pub fn set_inherit(
 
 /// DROP NOT NULL. At version 18, a descendant keeps its constraint if it has declared it, or has it from another parent.
 pub fn drop_not_null(change: &mut CatalogChange, table: Oid, column: &str) -> Result<()> {
+    column::refuse_shared_identity(change, table, column)?;
     let own = change.table(table)?;
     if !change.is_version_18() {
         let message =

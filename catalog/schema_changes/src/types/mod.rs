@@ -40,6 +40,7 @@ pub enum NewTypeKind {
     Domain {
         base: ColumnType,
         not_null: bool,
+        not_null_name: Option<String>,
         default: Option<BoundSql>,
         checks: Vec<NewCheck>,
         collation: Option<Oid>,
@@ -74,6 +75,8 @@ pub enum TypeChange {
     },
     SetDefault(Option<BoundSql>),
     SetNotNull(bool),
+    /// With the constraint's name.
+    AddNotNull(String),
     AddCheck(NewCheck),
     DropCheck {
         name: String,
@@ -131,9 +134,16 @@ pub fn create_type(change: &mut CatalogChange, new: NewType) -> Result<Oid> {
             let changes = attributes.into_iter().map(TypeChange::AddAttribute);
             (TypeKind::Composite(Vec::new()), changes.collect())
         }
-        NewTypeKind::Domain { base, not_null, default, checks, collation } => {
-            let domain =
-                DomainDescriptor { base, not_null, default, collation, checks: Vec::new() };
+        NewTypeKind::Domain { base, not_null, not_null_name, default, checks, collation } => {
+            let not_null_name = not_null_name.filter(|_| !change.has_older_nodes);
+            let domain = DomainDescriptor {
+                base,
+                not_null,
+                not_null_name,
+                default,
+                collation,
+                checks: Vec::new(),
+            };
             (TypeKind::Domain(domain), checks.into_iter().map(TypeChange::AddCheck).collect())
         }
     };
@@ -384,6 +394,14 @@ fn change_domain(
                 validate_domain(change, oid, None)?;
             }
             domain.not_null = *not_null;
+            domain.not_null_name.take_if(|_| !*not_null);
+        }
+        // As in PostgreSQL, a domain that has the constraint keeps its name.
+        TypeChange::AddNotNull(name) if !domain.not_null => {
+            expect_free(checks, name)?;
+            validate_domain(change, oid, None)?;
+            domain.not_null = true;
+            domain.not_null_name = (!change.has_older_nodes).then(|| name.clone());
         }
         TypeChange::AddCheck(new) => {
             let unused = || free_name(ty, "", "check", |name| position(checks, name).is_ok());
@@ -396,8 +414,11 @@ fn change_domain(
             }
             checks.push(check);
         }
-        TypeChange::DropCheck { name, if_exists: false } if Some(name) == not_null.as_ref() => {
-            domain.not_null = false;
+        TypeChange::DropCheck { name, if_exists }
+            if Some(name) == not_null.as_ref()
+                && (!if_exists || domain.not_null_name.is_some()) =>
+        {
+            (domain.not_null, domain.not_null_name) = (false, None);
         }
         TypeChange::DropCheck { name, if_exists } => match position(checks, name) {
             Err(error) if *if_exists => change.notice(format!("{}, skipping", error.message)),

@@ -93,14 +93,21 @@ impl Authorizer<'_> {
             let definer = definer.map(|role| Rights::of(role, self.database, self.catalog));
             let all = self.catalog.relation_by_oid(relation);
             let all = all.as_ref().map(|relation| relation.columns()).unwrap_or_default();
-            let columns: Vec<ColumnId> =
-                needs.iter().filter_map(|need| Some(all.get(need.column?)?.0)).collect();
-            if !definer.as_ref().unwrap_or(self.rights).has_on_columns(
-                privilege,
-                relation,
-                &columns,
-                self.catalog,
-            ) {
+            let rights = definer.as_ref().unwrap_or(self.rights);
+            let mut columns = Vec::new();
+            for ordinal in needs.iter().filter_map(|need| need.column) {
+                match ColumnId(ordinal as u16) {
+                    id if !id.is_of_system_column() => {
+                        columns.extend(all.get(ordinal).map(|(id, _)| *id));
+                    }
+                    id if rights.has_on_columns(privilege, relation, &[id], self.catalog) => {
+                        columns.push(id);
+                    }
+                    // The privilege on all other columns serves too.
+                    _ => columns.extend(all.iter().map(|(id, _)| *id)),
+                }
+            }
+            if !rights.has_on_columns(privilege, relation, &columns, self.catalog) {
                 return Err(catalog::permission_denied(
                     Securable::Relation(relation),
                     self.catalog,

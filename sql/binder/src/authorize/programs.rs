@@ -113,6 +113,9 @@ impl Authorizer<'_> {
             Some(_) => self.require_cast_owner(routine)?,
             None => self.create_in(routine.schema)?,
         }
+        if routine.aliased_built_in().is_some() && !self.rights.is_unrestricted() {
+            return Err(denied("permission denied for language internal"));
+        }
         for oid in routine.routines_used() {
             self.require(Privileges::EXECUTE, Securable::Routine(oid))?;
         }

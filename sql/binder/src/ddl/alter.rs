@@ -106,6 +106,10 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
         }
         Some(Relation::View(view)) => {
             let [AlterTableAction::Owner(role)] = stmt.actions.as_slice() else {
+                if stmt.actions.iter().any(needs_table) {
+                    let message = format!("\"{}\" is not a table", view.name);
+                    return Err(binder.error("42809", message, stmt.name.pos()));
+                }
                 return Err(SqlError::unsupported("this ALTER TABLE of a view"));
             };
             let action = AlterRelation::Owner(resolve_role(binder, role)?);
@@ -120,6 +124,10 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
                 DdlPlan::AlterRelation { relation: sequence.oid, action },
                 "ALTER TABLE",
             ));
+        }
+        Some(other) if other.schema() == catalog::SystemSchema::PgCatalog.oid() => {
+            let message = format!("permission denied: \"{}\" is a system catalog", other.name());
+            return Err(SqlError::new("42501", message));
         }
         Some(other) => {
             let message = format!("\"{}\" is not a table", other.name());
@@ -150,6 +158,20 @@ pub(super) fn alter_table(binder: &mut Binder<'_>, stmt: &AlterTableStmt) -> Res
         }
     }
     Ok(ddl(DdlPlan::AlterTable { table: table.oid, actions, only: stmt.only }, "ALTER TABLE"))
+}
+
+/// Whether PostgreSQL too refuses it for a view.
+fn needs_table(action: &AlterTableAction) -> bool {
+    use AlterTableAction as A;
+    matches!(
+        action,
+        A::AddColumn { .. }
+            | A::DropColumn { .. }
+            | A::AddConstraint(_)
+            | A::DropConstraint { .. }
+            | A::SetNotNull { .. }
+            | A::SetType { .. }
+    )
 }
 
 fn alter_table_action(
@@ -186,6 +208,9 @@ fn alter_table_action(
             AlterTable::AddColumn { column: new, constraints, if_not_exists: *if_not_exists }
         }
         A::DropColumn { column, if_exists, cascade } => {
+            if !*if_exists {
+                refuse_system_column(row, column, "drop")?;
+            }
             row.retain(|c| c.name != column.name);
             AlterTable::DropColumn {
                 column: column.name.clone(),
@@ -235,6 +260,11 @@ fn alter_table_action(
             let stored = row_of(table);
             let old = row_column(&stored, column, table)?;
             let at = stored.iter().position(|c| c.name == column.name);
+            // The values would be computed again, and USING would be lost.
+            if using.is_some() && at.is_some_and(|at| table.columns[at].generated.is_some()) {
+                let message = "cannot specify USING when altering type of generated column";
+                return Err(SqlError::new("42611", message));
+            }
             let ty = bind_type(binder, ty)?;
             let collation = declared_collation(binder, collation.as_ref(), &ty)?;
             let value = match using {
@@ -254,7 +284,11 @@ fn alter_table_action(
                     column.name,
                     ty.ty.name()
                 );
-                return Err(SqlError::new("42804", message).with_hint(hint));
+                let is_generated = table
+                    .column_named(&column.name)
+                    .is_some_and(|(_, own)| own.generated.is_some());
+                let error = SqlError::new("42804", message);
+                return Err(if is_generated { error } else { error.with_hint(hint) });
             }
             let value = binder.resolver.coerce(value, &ty, CoercionContext::Assignment)?;
             for known in row.iter_mut().filter(|known| known.name == column.name) {
@@ -362,11 +396,20 @@ fn missing_value(
     Ok(Some(expr.eval(&[], binder.resolver.ctx)?))
 }
 
+fn refuse_system_column(row: &[NamedType], column: &Ident, verb: &str) -> Result<()> {
+    let name = column.name.as_str();
+    match catalog::SYSTEM_COLUMNS.contains(&name) && row.iter().all(|own| own.name != name) {
+        true => Err(SqlError::new("0A000", format!("cannot {verb} system column \"{name}\""))),
+        false => Ok(()),
+    }
+}
+
 fn row_column<'r>(
     row: &'r [NamedType],
     column: &Ident,
     table: &TableDescriptor,
 ) -> Result<&'r NamedType> {
+    refuse_system_column(row, column, "alter")?;
     row.iter().find(|c| c.name == column.name).ok_or_else(|| {
         let message =
             format!("column \"{}\" of relation \"{}\" does not exist", column.name, table.name);
@@ -405,9 +448,11 @@ pub(super) fn alter_object(
     let relation = relation.oid();
     let action = match action {
         AlterObjectAction::Rename(to) => AlterRelation::Rename(to.name.clone()),
-        AlterObjectAction::RenameColumn { from, to } => {
-            AlterRelation::RenameColumn { from: from.name.clone(), to: to.name.clone() }
-        }
+        AlterObjectAction::RenameColumn { from, to, only } => AlterRelation::RenameColumn {
+            from: from.name.clone(),
+            to: to.name.clone(),
+            only: *only,
+        },
         AlterObjectAction::Options(changes) if kind == ObjectKind::Index => {
             AlterRelation::IndexOptions(changes.clone())
         }

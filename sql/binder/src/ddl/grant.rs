@@ -288,9 +288,11 @@ fn table_targets(
             let wanted = privileges([*item], Privileges::all_on(SecurableKind::Column), "column")?;
             for name in &item.columns {
                 let found = columns.iter().find(|(_, own)| *own == name.name);
-                let (id, _) =
-                    found.ok_or_else(|| SqlError::no_column(&name.name, relation.name()))?;
-                targets.push((Securable::Column(relation.oid(), *id), wanted));
+                let system = catalog::ColumnId::of_system_column(&name.name)
+                    .filter(|_| matches!(relation, Relation::Table(_)));
+                let id = found.map(|(id, _)| *id).or(system);
+                let id = id.ok_or_else(|| SqlError::no_column(&name.name, relation.name()))?;
+                targets.push((Securable::Column(relation.oid(), id), wanted));
             }
         }
     }

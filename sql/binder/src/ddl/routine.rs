@@ -165,6 +165,10 @@ fn create_routine(binder: &mut Binder<'_>, stmt: &CreateRoutineStmt) -> Result<R
             return Err(invalid(format!("only one AS item needed for language \"{language}\"")));
         }
     }
+    if let Some(name) = routine.aliased_built_in().filter(|name| !expr::Resolver::exists(name)) {
+        let what = format!("LANGUAGE internal with \"{name}\", which names no built-in function,");
+        return Err(SqlError::unsupported(what));
+    }
     Ok(RoutineChange::Create {
         routine,
         options: stmt.options.clone(),
@@ -311,6 +315,7 @@ fn language(stmt: &CreateRoutineStmt) -> Result<Language> {
         None if stmt.standard_body.is_none() => Err(invalid("no language specified")),
         None | Some("sql") => Ok(Language::Sql),
         Some("plpgsql") => Ok(Language::Plpgsql),
+        Some("internal") if !stmt.is_procedure => Ok(Language::Internal),
         Some(name @ ("c" | "internal")) => Err(SqlError::unsupported(format!("LANGUAGE {name}"))),
         Some(name) => Err(SqlError::new(
             sqlstate::UNDEFINED_OBJECT,

@@ -166,7 +166,7 @@ pub(super) fn check_pseudo_types(routine: &RoutineDescriptor) -> Result<()> {
         RoutineType::Pseudo(pseudo) if !ty.is_polymorphic() => Some(pseudo.name()),
         _ => None,
     };
-    let is_sql = routine.language == Language::Sql;
+    let is_sql = routine.language != Language::Plpgsql;
     for Parameter { ty, .. } in routine.inputs() {
         let name = match ty.concrete().map(|ty| &ty.ty) {
             Some(SqlType::Record) if is_sql => Some("record"),

@@ -136,6 +136,10 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
             "collation" => collation = Some(&value.name),
             "subtype_opclass" => class = Some(value.name.name()),
             "multirange_type_name" => {
+                if value.name.schema() == Some("pg_catalog") && bind_type(binder, value).is_ok() {
+                    let message = format!("type \"{}\" already exists", value.name.name());
+                    return Err(SqlError::new("42710", message));
+                }
                 multirange =
                     Some((binder.creation_schema(&value.name)?, value.name.name().to_owned()));
             }
@@ -203,7 +207,12 @@ fn new_domain(binder: &mut Binder<'_>, clause: &ColumnClause) -> Result<NewTypeK
     }
     // A domain over a domain starts with that one's default.
     let default = default.or_else(|| domain_default(binder, &base).cloned());
-    Ok(NewTypeKind::Domain { base, not_null: not_null == Some(true), default, checks, collation })
+    let not_null_name = clause.constraints.iter().find_map(|own| match own {
+        ColumnConstraint::NotNull { name, .. } => Some(name.as_ref()?.name.clone()),
+        _ => None,
+    });
+    let not_null = not_null == Some(true);
+    Ok(NewTypeKind::Domain { base, not_null, not_null_name, default, checks, collation })
 }
 
 fn domain_check(
@@ -312,6 +321,7 @@ fn plain_change(edit: TypeEdit) -> TypeChange {
         }
         TypeEdit::RenameAttribute { from, to } => TypeChange::RenameAttribute { from, to },
         TypeEdit::DropDefault => TypeChange::SetDefault(None),
+        TypeEdit::AddNotNull(name) => TypeChange::AddNotNull(name),
         TypeEdit::SetNotNull(is_set) => TypeChange::SetNotNull(is_set),
         TypeEdit::DropCheck { name, if_exists } => TypeChange::DropCheck { name, if_exists },
         TypeEdit::RenameCheck { from, to } => TypeChange::RenameCheck { from, to },

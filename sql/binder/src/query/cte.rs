@@ -12,6 +12,7 @@ use super::write::insert::bind_insert;
 use super::write::merge::bind_merge;
 use super::write::update::{bind_delete, bind_update, keep_partners_if_volatile};
 use super::{bind_query, coerce_outputs, limited, set_operand};
+use crate::query::from::record_fields::shape_of;
 use crate::simplify::simplify;
 use crate::state::{Binder, CteBinding};
 use expr::Volatility;
@@ -90,7 +91,8 @@ fn define(
     }
     let name = def.name.name.clone();
     let fields = Some(rel.fields.clone());
-    binder.ctes.push(CteBinding::new(name.clone(), id, fields));
+    let shapes = (0..rel.width()).map(|at| shape_of(binder, &rel, at).cloned()).collect();
+    binder.ctes.push(CteBinding { shapes, ..CteBinding::new(name.clone(), id, fields) });
     let materialized = if is_recursive { Some(true) } else { def.materialized };
     let cte = Cte { id, name, rel, materialized: true, is_read_in_part: false };
     open.ctes.push(OpenCte { cte, materialized, position: binder.writes.len(), runs_first: false });
@@ -120,9 +122,10 @@ fn define_write(binder: &mut Binder<'_>, def: &CteDef, open: &mut OpenWith) -> R
         None => Vec::new(),
     };
     rename(binder, &mut fields, &def.columns, &def.name)?;
+    let has_rows = write.returning.is_some();
     binder.writes.push((id, WithPart::Write(Box::new(write))));
     let name = def.name.name.clone();
-    binder.ctes.push(CteBinding::new(name, id, Some(fields)));
+    binder.ctes.push(CteBinding { has_rows, ..CteBinding::new(name, id, Some(fields)) });
     Ok(())
 }
 

@@ -266,7 +266,7 @@ fn copy_options(
         }
     }
     options.escape = escape.unwrap_or(options.quote);
-    check_copy_options(&options, given, from)?;
+    check_copy_options(&options, given, from, binder.context.types.version)?;
     check_loading_options(&options, from)?;
     Ok(options)
 }
@@ -345,6 +345,7 @@ fn check_copy_options(
     options: &CopyOptions,
     given: &[(Ident, OptionValue)],
     from: bool,
+    version: datum::PgVersion,
 ) -> Result<()> {
     let has = |name: &str| given.iter().any(|(n, _)| n.name == name);
     let fail = |state, message: &str| Err(SqlError::new(state, message));
@@ -391,7 +392,8 @@ fn check_copy_options(
         return fail("0A000", "COPY force quote only available using COPY TO");
     }
     if (has("force_not_null") || has("force_null")) && !from {
-        return fail("0A000", "COPY force not null only available using COPY FROM");
+        let state = if version == datum::PgVersion::V18 { "22023" } else { "0A000" };
+        return fail(state, "COPY force not null only available using COPY FROM");
     }
     Ok(())
 }

@@ -131,8 +131,14 @@ impl Scanner<'_> {
         if at == 0 {
             return Err(self.error("wrong position info"));
         }
-        let weight = self.take(|c| weight_of(if c == '*' { 'A' } else { c }));
-        Ok(Position::new(at.into(), weight.unwrap_or(0)))
+        // D is the default weight, so another letter may follow it.
+        let mut weight = 0;
+        while weight == 0
+            && let Some(next) = self.take(|c| weight_of(if c == '*' { 'A' } else { c }))
+        {
+            weight = next;
+        }
+        Ok(Position::new(at.into(), weight))
     }
 
     fn term(&mut self) -> Result<Term> {

@@ -200,7 +200,8 @@ pub(super) fn apply(
         }
         DdlPlan::AlterRelation { relation, action } => match action {
             AlterRelation::Rename(to) => table::rename_relation(change, *relation, to)?,
-            AlterRelation::RenameColumn { from, to } => {
+            AlterRelation::RenameColumn { from, to, only } => {
+                change.set_only(*only);
                 column::rename_column(change, *relation, from, to)?;
             }
             AlterRelation::ViewOptions(options) => {

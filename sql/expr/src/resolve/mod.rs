@@ -70,7 +70,7 @@ impl ReleasedResults {
         match def.name {
             "hashtext" | "hashtextextended" => self.of_hashes,
             "^" | "pow" | "power" | "numeric_power" | "extract" | "date_part" | "width_bucket"
-            | "ts_rewrite" | "show_trgm" | "to_char" | "to_date" | "to_number"
+            | "ts_rewrite" | "ts_headline" | "show_trgm" | "to_char" | "to_date" | "to_number"
             | "similar_to_escape" | "substring" | "substring_similar" => self.of_others,
             _ => false,
         }

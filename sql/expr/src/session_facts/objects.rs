@@ -183,6 +183,15 @@ pub trait ObjectDefinitions {
         Err(SqlError::not_supported("pg_describe_object()"))
     }
 
+    /// `pg_get_acl` of a class, an object and a column.
+    fn object_acl(
+        &self,
+        _address: (u32, u32, i32),
+        _version: datum::PgVersion,
+    ) -> Option<datum::Datum> {
+        None
+    }
+
     /// The columns of `pg_identify_object`.
     fn identify_object(
         &self,

@@ -27,6 +27,8 @@ pub(super) struct Limits {
     pub short_bytes_max: i32,
     /// Zero asks for one passage that begins with its cover.
     pub fragments_max: i32,
+    /// As from PostgreSQL 16 on: a cover that contains another one does not count.
+    pub has_minimal_covers: bool,
 }
 
 pub(super) struct Excerpts<'a> {
@@ -70,12 +72,15 @@ impl Excerpts<'_> {
             Some((index, Occurrence { at: token.at, weight: None, word: token.hit.as_ref()? }))
         });
         let (indexes, hits): (Vec<_>, Vec<_>) = hits.unzip();
-        let mut covers = Vec::new();
+        let mut covers: Vec<Cover> = Vec::new();
         for first in 0..hits.len() {
             for last in
                 (first..hits.len()).take_while(|last| indexes[*last] - indexes[first] < tokens_max)
             {
                 if matches(&hits[first..=last], query, self.ctx)? {
+                    if self.limits.has_minimal_covers {
+                        covers.pop_if(|(_, end)| *end == indexes[last]);
+                    }
                     covers.push((indexes[first], indexes[last]));
                     break;
                 }

@@ -23,7 +23,7 @@ pub(super) fn register(r: &mut Registry) {
                 |args, call| {
                     let (config, args) = Config::of_call(args, call)?;
                     let (query, options) =
-                        (tsquery(args, 1)?, Options::parse(text_or(args, 2, "")?, call.ctx)?);
+                        (tsquery(args, 1)?, Options::parse(text_or(args, 2, "")?, call)?);
                     let of_text = |text: &str| {
                         headline(
                             &tokens(&config, text, query, call.ctx)?,
@@ -98,9 +98,16 @@ struct Options {
 }
 
 impl Options {
-    fn parse(list: &str, ctx: &EvalContext<'_>) -> Result<Self> {
+    fn parse(list: &str, call: &expr::Invocation<'_>) -> Result<Self> {
+        let has_minimal_covers = !call.bound.gives_released_result;
         let mut own = Self {
-            limits: Limits { words_min: 15, words_max: 35, short_bytes_max: 3, fragments_max: 0 },
+            limits: Limits {
+                words_min: 15,
+                words_max: 35,
+                short_bytes_max: 3,
+                fragments_max: 0,
+                has_minimal_covers,
+            },
             highlights_all: false,
             start: "<b>".to_owned(),
             stop: "</b>".to_owned(),
@@ -114,7 +121,7 @@ impl Options {
                     format!("invalid parameter list format: \"{list}\""),
                 )
             })?;
-            own.set(name, value, ctx)?;
+            own.set(name, value, call.ctx)?;
         }
         let problem = match own.limits {
             _ if own.highlights_all => return Ok(own),

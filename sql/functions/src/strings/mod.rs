@@ -2,6 +2,7 @@
 
 pub(crate) mod bit_strings;
 pub(crate) mod bytes;
+pub(crate) mod collated;
 pub(crate) mod encodings;
 pub(crate) mod format;
 pub(crate) mod regex;

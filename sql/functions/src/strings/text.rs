@@ -408,6 +408,15 @@ fn register_patterns(r: &mut Registry) {
     r.strict("like_escape(text, text) text", |args, _| {
         Ok(like::with_escape(text(args, 0)?, text(args, 1)?)?.into())
     });
+    r.strict("like_escape(bytea, bytea) bytea", |args, _| {
+        // Each byte stands for the character with its number.
+        let as_text = |at| {
+            crate::args::bytes(args, at)
+                .map(|own| String::from_iter(own.iter().map(|byte| char::from(*byte))))
+        };
+        let pattern = like::with_escape(&as_text(0)?, &as_text(1)?)?;
+        Ok(Datum::Bytea(Vec::from_iter(pattern.chars().map(|own| own as u8)).into()))
+    });
     r.strict("like(text, text) bool", |args, call| {
         Ok(Datum::Bool(like::matches(text(args, 0)?, text(args, 1)?, call.ctx)?))
     });

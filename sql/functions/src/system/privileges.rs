@@ -94,8 +94,63 @@ pub(crate) fn register_parameters(r: &mut Registry) {
     ] {
         r.strict(signature, has_privilege);
     }
+    r.strict("pg_get_acl(classid oid, objid oid, objsubid int4) text[]", |args, call| {
+        let address = (oid(args, 0)?, oid(args, 1)?, crate::args::int4(args, 2)?);
+        let acl = call.ctx.facts.object_definitions().object_acl(address, call.ctx.types.version);
+        Ok(acl.unwrap_or(Datum::Null))
+    });
+    r.strict("makeaclitem(oid, oid, text, bool) text", make_acl_item);
     r.volatility(Volatility::Immutable);
 }
+
+fn make_acl_item(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
+    let [Datum::Oid(grantee), Datum::Oid(grantor), Datum::Text(list), Datum::Bool(is_grantable)] =
+        args
+    else {
+        return mismatch(args);
+    };
+    let mut wanted = [false; PRIVILEGES.len()];
+    for word in list.split(',').map(str::trim_ascii) {
+        let name = if word.eq_ignore_ascii_case("temp") { "temporary" } else { word };
+        let at = PRIVILEGES.iter().position(|(_, own)| own.eq_ignore_ascii_case(name));
+        let unknown =
+            || SqlError::invalid_parameter(format!("unrecognized privilege type: \"{word}\""));
+        wanted[at.ok_or_else(unknown)?] = true;
+    }
+    let mark = if *is_grantable { "*" } else { "" };
+    let letters = PRIVILEGES.iter().zip(wanted).filter(|(_, is_wanted)| *is_wanted);
+    let letters =
+        Vec::from_iter(letters.map(|((letter, _), _)| format!("{letter}{mark}"))).concat();
+    let grantee = if *grantee == 0 { String::new() } else { role_in_acl(*grantee, call) };
+    Ok(format!("{grantee}={letters}/{}", role_in_acl(*grantor, call)).into())
+}
+
+fn role_in_acl(role: u32, call: &Invocation<'_>) -> String {
+    let name = call.ctx.facts.object_names().role_name(role).unwrap_or_else(|| role.to_string());
+    match name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'_') {
+        true => name,
+        false => format!("\"{}\"", name.replace('"', "\"\"")),
+    }
+}
+
+/// In the order in which an ACL item shows them.
+const PRIVILEGES: [(char, &str); 15] = [
+    ('a', "INSERT"),
+    ('r', "SELECT"),
+    ('w', "UPDATE"),
+    ('d', "DELETE"),
+    ('D', "TRUNCATE"),
+    ('x', "REFERENCES"),
+    ('t', "TRIGGER"),
+    ('X', "EXECUTE"),
+    ('U', "USAGE"),
+    ('C', "CREATE"),
+    ('T', "TEMPORARY"),
+    ('c', "CONNECT"),
+    ('s', "SET"),
+    ('A', "ALTER SYSTEM"),
+    ('m', "MAINTAIN"),
+];
 
 /// The access list that an object has before any GRANT.
 fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
@@ -127,23 +182,6 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 /// A row for each letter of each `grantee=letters/grantor`; `*` after a letter is the grant option.
 fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> expr::Result<Vec<Vec<Datum>>> {
-    const PRIVILEGES: [(char, &str); 15] = [
-        ('a', "INSERT"),
-        ('r', "SELECT"),
-        ('w', "UPDATE"),
-        ('d', "DELETE"),
-        ('D', "TRUNCATE"),
-        ('x', "REFERENCES"),
-        ('t', "TRIGGER"),
-        ('X', "EXECUTE"),
-        ('U', "USAGE"),
-        ('C', "CREATE"),
-        ('T', "TEMPORARY"),
-        ('c', "CONNECT"),
-        ('s', "SET"),
-        ('A', "ALTER SYSTEM"),
-        ('m', "MAINTAIN"),
-    ];
     let role = |name: &str| match name {
         "" => Ok(Datum::Oid(0)),
         name => call

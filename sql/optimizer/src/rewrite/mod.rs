@@ -134,7 +134,9 @@ fn push_into(
                 true => Default::default(),
                 false => groups.iter().cloned().unzip(),
             };
-            let stays = |c: &Expr| reads(c, is_call) || !stays_small(c, &cols, &exprs);
+            let stays = |c: &Expr| {
+                reads(c, is_call) || compares_images(c) || !stays_small(c, &cols, &exprs)
+            };
             let (kept, moved): (Vec<Expr>, _) = conjuncts.into_iter().partition(stays);
             push(input, moved.iter().map(|c| substituted(c, &cols, &exprs)).collect(), eval)?;
             Ok(kept)
@@ -179,6 +181,16 @@ fn stays_small(conjunct: &Expr, cols: &[Col], exprs: &[Expr]) -> bool {
             added += exprs[at].size() - 1;
         }
         added > 0 && own + added > GROWN_NODES_MAX
+    })
+}
+
+/// Whether it has `*=` or the like, which tells apart the equal values of one group.
+fn compares_images(conjunct: &Expr) -> bool {
+    conjunct.any(&mut |part| match part {
+        Expr::Call { func, .. } | Expr::AnyAll { op: func, .. } => {
+            matches!(func.def.name, "*=" | "*<>" | "*<" | "*<=" | "*>" | "*>=")
+        }
+        _ => false,
     })
 }
 

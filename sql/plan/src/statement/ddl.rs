@@ -270,7 +270,7 @@ impl DdlPlan {
             Self::CreateSequence { sequence, .. } => is_temporary(sequence.schema),
             Self::CreateView { view, .. } => is_temporary(view.schema),
             Self::CreateIndex { index, .. } => is_temporary(index.table),
-            Self::Routine(RoutineChange::Create { routine, .. }) => is_temporary(routine.schema),
+            Self::Routine(RoutineChange::Create { routine, .. }) => routine.belongs_to_session(),
             Self::Routine(RoutineChange::Drop { routines, .. }) => all(routines),
             Self::AlterTable { table: oid, .. }
             | Self::Routine(RoutineChange::Alter(oid, _))
@@ -286,6 +286,7 @@ impl DdlPlan {
                     | CommentTarget::Constraint(oid)
                     | CommentTarget::Routine(oid)
                     | CommentTarget::Trigger { relation: oid, .. }
+                    | CommentTarget::NotNull { table: oid, .. }
                     | CommentTarget::Policy { table: oid, .. },
                 ..
             } => is_temporary(*oid),
@@ -351,6 +352,8 @@ pub enum AlterSchema {
 pub enum AlterRelation {
     Rename(String),
     RenameColumn {
+        /// ONLY.
+        only: bool,
         from: String,
         to: String,
     },

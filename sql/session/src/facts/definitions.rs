@@ -168,6 +168,14 @@ impl ObjectDefinitions for CatalogScope {
         system_tables::describe_object(&self.catalog, self.spelling(), class, object, column)
     }
 
+    fn object_acl(
+        &self,
+        address: (u32, u32, i32),
+        version: datum::PgVersion,
+    ) -> Option<datum::Datum> {
+        system_tables::object_acl(&self.catalog, version, address)
+    }
+
     fn identify_object(
         &self,
         class: u32,

@@ -311,6 +311,7 @@ pub enum AlterDatabaseAction {
 pub enum AlterObjectAction {
     Rename(Ident),
     RenameColumn {
+        only: bool,
         from: Ident,
         to: Ident,
     },

@@ -73,6 +73,8 @@ pub enum TypeEdit {
     },
     DropDefault,
     SetNotNull(bool),
+    /// With the constraint's name.
+    AddNotNull(String),
     DropCheck {
         name: String,
         if_exists: bool,

@@ -281,7 +281,14 @@ impl Lexer<'_> {
             let closed = matches!(part.kind, Kind::String(_) | Kind::Continuation(_));
             let inside = part.start + 1..part.end - usize::from(closed);
             unescape_backslashes(&self.sql[inside.clone()], &mut bytes).map_err(|at| {
-                self.error("invalid Unicode escape value", start, inside.start + at)
+                let end = inside.start + at;
+                // Its digits are missing, so `unescape_backslashes` gave up right after the letter.
+                match self.sql[..end].ends_with(['u', 'U']) {
+                    true => SqlError::new("22025", "invalid Unicode escape")
+                        .with_hint("Unicode escapes must be \\uXXXX or \\UXXXXXXXX.")
+                        .at(char_position(self.sql, start)),
+                    false => self.error("invalid Unicode escape value", start, end),
+                }
             })?;
             if !closed {
                 return Err(self.unterminated(start));

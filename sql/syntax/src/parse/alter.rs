@@ -61,7 +61,7 @@ impl Parser<'_> {
         self.advance();
         let if_exists = self.if_exists();
         let TableRef { name, only } = self.table_ref()?;
-        if let Some(stmt) = self.lone_action(ObjectKind::Table, &name, if_exists)? {
+        if let Some(stmt) = self.lone_action(ObjectKind::Table, &name, if_exists, only)? {
             return Ok(stmt);
         }
         if self.at_word("split") || self.at_word("unsplit") {
@@ -80,13 +80,14 @@ impl Parser<'_> {
         kind: ObjectKind,
         name: &ObjectName,
         if_exists: bool,
+        only: bool,
     ) -> Result<Option<Stmt>> {
         let action = if self.accept_word("rename") {
             if self.accept_word("constraint") {
                 let from = self.name()?;
                 self.expect_word("to")?;
                 let actions = vec![AlterTableAction::RenameConstraint { from, to: self.name()? }];
-                let stmt = AlterTableStmt { name: name.clone(), if_exists, only: false, actions };
+                let stmt = AlterTableStmt { name: name.clone(), if_exists, only, actions };
                 return Ok(Some(Stmt::AlterTable(Box::new(stmt))));
             }
             if self.accept_word("to") {
@@ -95,7 +96,7 @@ impl Parser<'_> {
                 self.accept_word("column");
                 let from = self.name()?;
                 self.expect_word("to")?;
-                AlterObjectAction::RenameColumn { from, to: self.name()? }
+                AlterObjectAction::RenameColumn { from, to: self.name()?, only }
             }
         } else if self.accept_words(&["set", "schema"]) {
             AlterObjectAction::SetSchema(self.name()?)
@@ -323,7 +324,7 @@ impl Parser<'_> {
         self.advance();
         let if_exists = self.if_exists();
         let name = self.object_name()?;
-        if let Some(stmt) = self.lone_action(kind, &name, if_exists)? {
+        if let Some(stmt) = self.lone_action(kind, &name, if_exists, false)? {
             return Ok(stmt);
         }
         if self.accept_words(&["owner", "to"]) {
@@ -411,7 +412,7 @@ impl Parser<'_> {
         self.advance();
         let if_exists = self.if_exists();
         let name = self.object_name()?;
-        if let Some(stmt) = self.lone_action(ObjectKind::Sequence, &name, if_exists)? {
+        if let Some(stmt) = self.lone_action(ObjectKind::Sequence, &name, if_exists, false)? {
             return Ok(stmt);
         }
         if self.accept_words(&["owner", "to"]) {

@@ -145,11 +145,7 @@ impl Parser<'_> {
             self.expect_words(&["add", "constraint"])?;
             let name = self.name()?;
             self.expect_words(&["not", "null"])?;
-            self.ignore(
-                format_args!("the name \"{}\"", name.name),
-                "the NOT NULL of a domain is named after the domain",
-            );
-            TypeEdit::SetNotNull(true)
+            TypeEdit::AddNotNull(name.name)
         } else if self.accept_word("add") {
             return self
                 .table_constraint()?

@@ -485,6 +485,10 @@ fn cte_reference(
         );
         return Err(binder.error("42P19", message, name.pos()));
     };
+    if !cte.has_rows {
+        let message = format!("WITH query \"{name}\" does not have a RETURNING clause");
+        return Err(binder.error("0A000", message, name.pos()));
+    }
     cte.references += 1;
     let shown = fields.len() - cte.unexpanded;
     let fields = fields.into_iter().map(|f| Field { qualifier: None, ..f }).collect();

@@ -31,7 +31,7 @@ pub(crate) fn with_fields_of_set(binder: &mut Binder<'_>, call: Expr) -> Result<
 pub(super) fn name_record_fields(binder: &Binder<'_>, source: &mut Source) -> Result<()> {
     for (position, column) in source.scope.columns.iter_mut().enumerate() {
         if *column.expr.sql_type() == SqlType::Record
-            && let Some(shape) = shape_of(&source.rel, position)
+            && let Some(shape) = shape_of(binder, &source.rel, position)
         {
             column.expr = binder.resolver.with_shape(column.expr.clone(), shape.clone())?;
         }
@@ -39,7 +39,12 @@ pub(super) fn name_record_fields(binder: &Binder<'_>, source: &mut Source) -> Re
     Ok(())
 }
 
-fn shape_of(mut rel: &Rel, mut position: usize) -> Option<&Arc<RecordShape>> {
+/// The fields of the records in a column of `rel`, if they are known.
+pub(crate) fn shape_of<'a>(
+    binder: &'a Binder<'_>,
+    mut rel: &'a Rel,
+    mut position: usize,
+) -> Option<&'a Arc<RecordShape>> {
     loop {
         rel = match &rel.node {
             RelNode::Project { input, exprs } => match exprs.get(position)? {
@@ -49,7 +54,17 @@ fn shape_of(mut rel: &Rel, mut position: usize) -> Option<&Arc<RecordShape>> {
                 }
                 computed => return computed.shape(),
             },
-            RelNode::Filter { input, .. }
+            RelNode::CteRef { id, .. } => {
+                return binder
+                    .ctes
+                    .iter()
+                    .find(|own| own.id == *id)?
+                    .shapes
+                    .get(position)?
+                    .as_ref();
+            }
+            RelNode::Barrier { input, .. }
+            | RelNode::Filter { input, .. }
             | RelNode::Sort { input, .. }
             | RelNode::Limit { input, .. }
             | RelNode::Distinct { input }

@@ -246,9 +246,8 @@ pub(crate) fn system_column(
         return Ok(None);
     };
     let catalog = binder.context.catalog;
-    // These have no ACL of their own.
-    let width = catalog.relation_by_oid(relation).map_or(0, |found| found.columns().len());
-    binder.need_each(Privileges::SELECT, relation, &Vec::from_iter(0..width));
+    let id = catalog::ColumnId::of_system_column(column).map(|id| usize::from(id.0));
+    binder.need(Privileges::SELECT, relation, id);
     if let Some(position) = position {
         return Ok(Some(read_column(binder, level, position, name.pos)));
     }

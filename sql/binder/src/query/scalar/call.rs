@@ -50,7 +50,7 @@ pub(super) fn bind_call(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Resul
     if let Some(json) = json_form(binder, call)? {
         return json_call(binder, call, json, pos);
     }
-    if let Some(action) = merge_action_call(binder, call, pos) {
+    if let Some(action) = merge_action_call(binder, call, pos)? {
         return Ok(action);
     }
     if let Some(rank) = hypothetical_rank(binder, call, pos)? {

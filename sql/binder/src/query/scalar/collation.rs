@@ -202,13 +202,11 @@ pub(super) fn tell_function(
     if is_nondeterministic(binder, collation)?
         && let Some(what) = needs_bytes(function)
     {
-        let is_like = what == "LIKE" && *ty != SqlType::Citext;
-        if !is_like || binder.context.types.version == datum::PgVersion::V15 {
-            return Err(not_supported_for(what));
-        }
-        let name = if function.def.name == "~~" { "collated_like" } else { "collated_not_like" };
-        let (def, order) =
-            (&expr::registry::functions(name)[0], text_order(binder, collation, ty)?);
+        let has_form =
+            *ty != SqlType::Citext && binder.context.types.version == datum::PgVersion::V18;
+        let def =
+            collated_form(function).filter(|_| has_form).ok_or_else(|| not_supported_for(what))?;
+        let order = text_order(binder, collation, ty)?;
         *function =
             Arc::new(BoundFunction { def: expr::FuncRef(def), order, ..(**function).clone() });
         return Ok(());
@@ -239,6 +237,20 @@ pub(super) fn tell_function(
         (function.order, function.ctype) = (order, ctype);
     }
     Ok(())
+}
+
+/// What takes the place of `function` in a nondeterministic collation.
+fn collated_form(function: &BoundFunction) -> Option<&'static expr::FunctionDef> {
+    let name = match function.def.name {
+        "~~" => "collated_like",
+        "!~~" => "collated_not_like",
+        "position" | "strpos" => "collated_strpos",
+        "replace" => "collated_replace",
+        "split_part" => "collated_split_part",
+        "string_to_array" => "collated_string_to_array",
+        _ => return None,
+    };
+    expr::registry::functions(name).iter().find(|own| own.args.len() == function.arg_types.len())
 }
 
 /// Of one field of a record that has this collation.

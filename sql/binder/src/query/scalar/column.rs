@@ -41,6 +41,10 @@ pub(super) fn bind_column(binder: &mut Binder<'_>, parts: &[Ident]) -> Result<Ex
             if let Some(found) = qualified_column(binder, qualifier, name)? {
                 return Ok(found);
             }
+            if binder.levels.first().is_some_and(|own| own.clause == crate::scope::Clause::Default)
+            {
+                name_in_definition(binder, name)?;
+            }
             Err(no_table(binder, qualifier))
         }
         [] => Err(binder.error(sqlstate::SYNTAX_ERROR, "a name without parts", pos)),

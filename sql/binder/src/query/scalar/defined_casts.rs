@@ -5,6 +5,7 @@
 
 use super::collation::collated;
 use super::defined_operators::refuse_in_definition;
+use super::parent_rows::{as_row_of_parent, is_kind_of};
 use super::routine_call::{call_defined, overloads};
 use super::{bind_expr, call};
 use crate::state::Binder;
@@ -29,6 +30,9 @@ pub(super) fn with_defined_cast(
 ) -> Result<Expr> {
     let from = value.sql_type().clone();
     let Some(cast) = defined_cast(binder, &from, to, context) else {
+        if is_kind_of(binder.context.catalog, &from, to) {
+            return as_row_of_parent(binder, value, to);
+        }
         return with_casts_of_parts(binder, value, to, context);
     };
     let function = cast.implementation();

@@ -39,6 +39,12 @@ const REPEATED_NODES_MAX: usize = 10;
 /// # Errors
 /// 42601.
 pub fn body_statements(routine: &RoutineDescriptor) -> Result<Vec<syntax::Statement>> {
+    if let Some(name) = routine.aliased_built_in() {
+        let name = datum::keywords::quote_identifier(name);
+        let args = Vec::from_iter((1..=routine.inputs().count()).map(|at| format!("${at}")));
+        let call = format!("SELECT pg_catalog.{name}({})", args.join(", "));
+        return syntax::parse(&call, catalog::TABLE_OPTIONS);
+    }
     match routine.standard_body {
         Some(_) => syntax::parse_standard_body(&routine.body, catalog::TABLE_OPTIONS),
         None => syntax::parse(&routine.body, catalog::TABLE_OPTIONS),

@@ -12,6 +12,7 @@ mod exists;
 pub(super) mod hypothetical;
 pub(crate) mod inline;
 pub(super) mod log_positions;
+mod parent_rows;
 pub(crate) mod routine_call;
 pub(crate) mod row_expr;
 mod spelling;

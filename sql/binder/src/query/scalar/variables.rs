@@ -99,14 +99,8 @@ pub(crate) fn enter_routine(binder: &mut Binder<'_>, scope: &RoutineScope, stmt:
             }
             field
         });
-        binder.ctes.push(CteBinding {
-            unexpanded: 0,
-            name: name.clone(),
-            id: plan::CteId::of_transition_table(position),
-            fields: Some(fields.collect()),
-            references: 0,
-            defined: true,
-        });
+        let id = plan::CteId::of_transition_table(position);
+        binder.ctes.push(CteBinding::new(name.clone(), id, Some(fields.collect())));
     }
     binder.variables = Some(scope.variables.clone());
 }

@@ -111,13 +111,29 @@ fn version_names(
 }
 
 /// `merge_action()`, if `call` is that and stands in the RETURNING of a MERGE.
-pub(crate) fn merge_action_call(binder: &mut Binder<'_>, call: &Call, pos: Pos) -> Option<Expr> {
+pub(crate) fn merge_action_call(
+    binder: &mut Binder<'_>,
+    call: &Call,
+    pos: Pos,
+) -> Result<Option<Expr>> {
     if call.name.name() != MERGE_ACTION || call.name.parts.len() > 1 || !call.args.is_empty() {
-        return None;
+        return Ok(None);
     }
     let mut levels = binder.levels.iter().enumerate();
-    let (level, column) = levels.find_map(|(at, own)| Some((at, own.scope.merge_action?)))?;
-    Some(read_column(binder, level, column, pos))
+    if let Some((level, column)) = levels.find_map(|(at, own)| Some((at, own.scope.merge_action?)))
+    {
+        return Ok(Some(read_column(binder, level, column, pos)));
+    }
+    let context = binder.context;
+    if context
+        .catalog
+        .resolve_routines(context.database, &binder.search_path, None, MERGE_ACTION)
+        .is_empty()
+    {
+        let message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command";
+        return Err(binder.error(sqlstate::SYNTAX_ERROR, message, pos));
+    }
+    Ok(None)
 }
 
 /// Adds a copy of the table at position `target`, over the columns that `place` gives. Column `exists` says whether it has a row.

@@ -23,7 +23,18 @@ use table::misplaced_json_table;
 
 /// The SQL/JSON form of a call, unless it has none or a user's routine of that name hides it.
 pub(crate) fn json_form<'c>(binder: &Binder<'_>, call: &'c Call) -> Result<Option<&'c JsonCall>> {
-    let Some(json) = call.json.as_deref() else { return Ok(None) };
+    let Some(json) = call.json.as_deref() else {
+        let needs_operand = matches!(call.name.name(), "json" | "json_scalar" | "json_serialize");
+        if needs_operand
+            && call.args.is_empty()
+            && call.name.parts.len() == 1
+            && !call::is_syntax_shadowed(binder, call)?
+        {
+            let message = "syntax error at or near \")\"";
+            return Err(binder.error(sqlstate::SYNTAX_ERROR, message, call.name.pos()));
+        }
+        return Ok(None);
+    };
     Ok((!call::is_syntax_shadowed(binder, call)?).then_some(json))
 }
 
