@@ -162,6 +162,9 @@ fn positions_in_key(
 fn referencing_columns(table: &TableDescriptor, names: &[String]) -> Result<Vec<ColumnId>> {
     let find = |name: &String| {
         table.column_named(name).map(|(_, c)| c.id).ok_or_else(|| {
+            if catalog::SYSTEM_COLUMNS.contains(&name.as_str()) {
+                return SqlError::new("0A000", "system columns cannot be used in foreign keys");
+            }
             let what =
                 format!("column \"{name}\" referenced in foreign key constraint does not exist");
             SqlError::new("42703", what)

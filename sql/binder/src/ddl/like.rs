@@ -80,7 +80,13 @@ pub(super) fn copy_like(
             copy.generated = Some((generated.sql.clone(), uses));
             copy.is_virtual = generated.is_virtual;
         }
-        if let (true, Some(identity)) = (has("identity"), &column.identity) {
+        // A partition shares the identity of its ancestor.
+        let mut shared = catalog
+            .ancestors(source.oid)
+            .filter_map(|own| own.column_named(&column.name)?.1.identity);
+        let is_version_18 = binder.context.types.version == datum::PgVersion::V18;
+        let identity = column.identity.or_else(|| shared.next().filter(|_| is_version_18));
+        if let (true, Some(identity)) = (has("identity"), identity) {
             let options = catalog.sequence(identity.sequence).map(|sequence| SequenceOptions {
                 start: Some(sequence.start),
                 increment: Some(sequence.increment),

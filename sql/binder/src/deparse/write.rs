@@ -259,9 +259,15 @@ impl Printer<'_> {
             Some(ConflictTarget::Constraint(name)) => {
                 format!(" ON CONSTRAINT {}", self.constraint_name(table, &name.name))
             }
-            Some(ConflictTarget::Columns { columns, filter }) => {
+            Some(ConflictTarget::Columns { columns, classes, filter }) => {
                 let around = std::mem::replace(&mut self.qualifies_columns, false);
-                let (keys, filter) = (self.exprs(columns, None), self.filter(filter.as_ref()));
+                let keys = columns.iter().zip(classes).map(|(key, class)| {
+                    let class =
+                        class.as_ref().map(|own| format!(" {}", quote_identifier(&own.name)));
+                    Ok(self.exprs(std::slice::from_ref(key), None)? + &class.unwrap_or_default())
+                });
+                let keys = keys.collect::<Result<Vec<String>>>().map(|own| own.join(", "));
+                let filter = self.filter(filter.as_ref());
                 self.qualifies_columns = around;
                 format!("({}){}", keys?, filter?)
             }

@@ -281,7 +281,14 @@ impl Parser<'_> {
                 self.expect(",")?;
             }
             let is_negative = method == Decimal && !self.accept("+")? && self.accept("-")?;
-            let value: i32 = self.lexer.token_text().parse().map_err(|_| self.unexpected())?;
+            let value = self.lexer.token_text().parse::<i32>().map_err(|error| {
+                if *error.kind() != std::num::IntErrorKind::PosOverflow {
+                    return self.unexpected();
+                }
+                let state = if method == Decimal { "22036" } else { "22031" };
+                let message = "argument of jsonpath item method is out of range for type integer";
+                sql_error::SqlError::new(state, message)
+            })?;
             self.advance()?;
             arguments.push(if is_negative { -value } else { value });
         }

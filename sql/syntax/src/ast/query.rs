@@ -247,7 +247,12 @@ pub struct OnConflictClause {
 
 #[derive(Clone, Debug)]
 pub enum ConflictTarget {
-    Columns { columns: Vec<Expr>, filter: Option<Expr> },
+    Columns {
+        columns: Vec<Expr>,
+        /// The operator class after each, if it has one.
+        classes: Vec<Option<Ident>>,
+        filter: Option<Expr>,
+    },
     Constraint(Ident),
 }
 

@@ -74,20 +74,13 @@ impl Parser<'_> {
         let target = if self.accept_words(&["on", "constraint"]) {
             Some(ConflictTarget::Constraint(self.name()?))
         } else if self.peek() == &Tok::LParen {
-            let columns = self.parenthesised(|p| {
-                let columns = p.exprs()?;
-                if p.accept_name().is_some() {
-                    return Err(sql_error::SqlError::unsupported(
-                        "an operator class in ON CONFLICT",
-                    ));
-                }
-                Ok(columns)
-            })?;
+            let keys = self.parenthesised(|p| p.list(|p| Ok((p.expr()?, p.accept_name()))))?;
+            let (columns, classes) = keys.into_iter().unzip();
             let filter = match self.accept_word("where") {
                 true => Some(self.expr()?),
                 false => None,
             };
-            Some(ConflictTarget::Columns { columns, filter })
+            Some(ConflictTarget::Columns { columns, classes, filter })
         } else {
             None
         };

@@ -556,7 +556,8 @@ impl Parser<'_> {
             "current_role",
             "current_schema",
             "user",
-        ]) {
+        ]) || self.at_words(&["collation", "for"])
+        {
             return true;
         }
         let mut ahead = 0;

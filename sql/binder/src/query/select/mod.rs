@@ -107,6 +107,9 @@ fn select_locking(
     hands_up: bool,
 ) -> Result<Handed> {
     if select.into.is_some() {
+        if binder.notes.borrow().is_some() {
+            return Err(binder.error("0A000", "views must not contain SELECT INTO", select.pos));
+        }
         return Err(binder.error("42601", "SELECT ... INTO is not allowed here", select.pos));
     }
     let locking = (hands_up || !clauses.is_empty()).then(|| clauses.to_vec());

@@ -33,9 +33,9 @@ pub(super) fn on_conflict(
     let mut undecided = UndecidedArbiters::default();
     let arbiters = match &clause.target {
         Some(ConflictTarget::Constraint(name)) => Some(vec![named_arbiter(binder, name, target)?]),
-        Some(ConflictTarget::Columns { columns, filter }) => Some(inferred_arbiters(
+        Some(ConflictTarget::Columns { columns, classes, filter }) => Some(inferred_arbiters(
             binder,
-            columns,
+            (columns, classes),
             filter.as_ref(),
             table,
             scope.clone(),
@@ -128,12 +128,17 @@ fn named_arbiter(binder: &mut Binder<'_>, name: &Ident, target: &Target) -> Resu
 /// The unique indexes on exactly `columns`; a partial one only if `filter` implies its predicate.
 fn inferred_arbiters(
     binder: &mut Binder<'_>,
-    columns: &[Ast],
+    (columns, classes): (&[Ast], &[Option<Ident>]),
     filter: Option<&Ast>,
     table: &TableDescriptor,
     scope: Scope,
     undecided: &mut UndecidedArbiters,
 ) -> Result<Vec<IndexId>> {
+    // An index names its class only if that is not the default one.
+    if let Some(class) = classes.iter().flatten().find(|own| !own.name.ends_with("_pattern_ops")) {
+        let what = format!("operator class {} in ON CONFLICT", class.name);
+        return Err(SqlError::unsupported(what).at(binder.at(class.pos)));
+    }
     binder.push_level(scope, Clause::IndexPredicate);
     let wanted = bind_exprs(binder, columns);
     let known = filter.map(|ast| bind_condition(binder, ast, "argument of WHERE")).transpose();
@@ -154,7 +159,18 @@ fn inferred_arbiters(
         let has_all = |these: &[Expr], those: &[Expr]| {
             those.iter().all(|a| these.iter().any(|b| is_same(a, b)))
         };
-        if !has_all(&wanted, &keys) || !has_all(&keys, &wanted) {
+        let has_class = |(key, class): (&Expr, &Option<Ident>)| {
+            class.as_ref().is_none_or(|class| {
+                let mut declared = index.operator_classes.iter();
+                declared.any(|(at, name)| {
+                    *name == class.name && keys.get(*at).is_some_and(|own| is_same(own, key))
+                })
+            })
+        };
+        if !has_all(&wanted, &keys)
+            || !has_all(&keys, &wanted)
+            || !wanted.iter().zip(classes).all(has_class)
+        {
             continue;
         }
         let predicate =
