@@ -67,8 +67,9 @@ pub fn alter_routine(
         )
     };
     let mut routine = RoutineDescriptor::clone(change.catalog.routine(oid).ok_or_else(missing)?);
-    let owner = routine.owner;
+    let (owner, schema) = (routine.owner, routine.schema);
     alter(&mut routine);
+    crate::temporary::check_place(schema, routine.schema)?;
     routine.version += 1;
     change.expect_schema(routine.schema, &routine.name)?;
     if with_same_signature(change, &routine).is_some_and(|other| other.oid != oid) {

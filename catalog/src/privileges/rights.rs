@@ -170,8 +170,8 @@ impl Rights {
     /// Those on the relation or on at least one of its columns.
     pub fn privileges_on_any_column(&self, relation: Oid, catalog: &Catalog) -> Privileges {
         let roles = self.inherited().unwrap_or_default();
-        let columns: Privileges =
-            catalog.column_acls(relation).map(|(_, acl)| acl.privileges_of(roles)).collect();
+        let acls = catalog.column_acls(relation).filter(|(id, _)| !id.is_of_system_column());
+        let columns: Privileges = acls.map(|(_, acl)| acl.privileges_of(roles)).collect();
         columns | self.privileges(Securable::Relation(relation), catalog)
     }
 

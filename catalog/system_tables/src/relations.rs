@@ -260,6 +260,26 @@ fn dropped_columns(
     rows.collect()
 }
 
+/// The system columns that have an ACL, which pg_dump must find.
+fn granted_system_columns(table: &VirtualTable, catalog: &Catalog, of: Oid) -> Vec<Vec<Datum>> {
+    let ids = catalog.column_acls(of).map(|(id, _)| id).filter(|id| id.is_of_system_column());
+    let rows = ids.filter_map(|id| {
+        let mut names = catalog::SYSTEM_COLUMNS.into_iter();
+        let name = names.find(|name| ColumnId::of_system_column(name) == Some(id))?;
+        let ty = ColumnType::plain(match name {
+            "tableoid" => SqlType::Oid,
+            "ctid" => SqlType::Tid,
+            _ => SqlType::Xid,
+        });
+        let attribute = Attribute::plain(of, name, 0, &ty);
+        Some(
+            Attribute { number: id.0.cast_signed(), not_null: true, ..attribute }
+                .row(table, catalog),
+        )
+    });
+    rows.collect()
+}
+
 fn pg_attribute(
     table: &VirtualTable,
     catalog: &Catalog,
@@ -268,6 +288,7 @@ fn pg_attribute(
     let mut rows = Vec::new();
     for relation in everything(catalog, context) {
         let oid = relation.oid();
+        rows.extend(granted_system_columns(table, catalog, oid));
         match relation {
             Relation::Table(stored) => rows.extend(stored.columns.iter().map(|c| {
                 let attribute = Attribute {

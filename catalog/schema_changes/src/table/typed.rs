@@ -47,10 +47,17 @@ pub fn tables_of(catalog: &Catalog, oid: Oid) -> Vec<&TableDescriptor> {
 /// # Errors
 /// 42809 if a change has given a typed table other columns than the attributes of its type, which has stayed as it was.
 pub fn check_changed(before: &Catalog, after: &Catalog) -> Result<()> {
-    for table in difference::changed_tables(before, after).filter_map(|(old, new)| old.and(new)) {
+    for (old, table) in
+        difference::changed_tables(before, after).filter_map(|(old, new)| old.zip(new))
+    {
         let Some(OfType(ty)) = &table.of_type else { continue };
         let wanted = attributes(after, ty);
-        if let Some(detail) = mismatch(table, wanted).filter(|_| attributes(before, ty) == wanted) {
+        let replaced =
+            table.columns.iter().find(|own| old.of_type.is_some() && old.column(own.id).is_none());
+        let replaced = replaced.map(|own| format!("column \"{}\" is new", own.name));
+        if let Some(detail) =
+            mismatch(table, wanted).or(replaced).filter(|_| attributes(before, ty) == wanted)
+        {
             let message = format!("cannot change the columns of typed table \"{}\"", table.name);
             return Err(SqlError::new(sqlstate::WRONG_OBJECT_TYPE, message)
                 .with_detail(detail)

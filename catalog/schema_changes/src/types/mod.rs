@@ -372,7 +372,7 @@ fn change_domain(
     domain: &mut DomainDescriptor,
     action: &TypeChange,
 ) -> Result<()> {
-    let not_null = domain.not_null_name(ty);
+    let (not_null, given) = (domain.not_null_name(ty), domain.not_null_name.clone());
     let checks = &mut domain.checks;
     let position = |checks: &[DomainCheck], name: &str| {
         checks.iter().position(|check| check.name == name).ok_or_else(|| {
@@ -381,11 +381,11 @@ fn change_domain(
         })
     };
     let expect_free = |checks: &[DomainCheck], name: &str| match position(checks, name) {
-        Ok(_) => {
+        Err(_) if given.as_deref() != Some(name) => Ok(()),
+        _ => {
             let message = format!("constraint \"{name}\" for domain \"{ty}\" already exists");
             Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message))
         }
-        Err(_) => Ok(()),
     };
     match action {
         TypeChange::SetDefault(default) => domain.default.clone_from(default),
@@ -404,7 +404,7 @@ fn change_domain(
             domain.not_null_name = (!change.has_older_nodes).then(|| name.clone());
         }
         TypeChange::AddCheck(new) => {
-            let unused = || free_name(ty, "", "check", |name| position(checks, name).is_ok());
+            let unused = || free_name(ty, "", "check", |name| expect_free(checks, name).is_err());
             let name = new.name.clone().unwrap_or_else(unused);
             expect_free(checks, &name)?;
             let (sql, validated) = (new.sql.clone(), !new.not_valid);
@@ -424,6 +424,11 @@ fn change_domain(
             Err(error) if *if_exists => change.notice(format!("{}, skipping", error.message)),
             at => change.drop_comments(class::CONSTRAINT, checks.remove(at?).oid, None),
         },
+        TypeChange::RenameCheck { from, to } if Some(from) == not_null.as_ref() => {
+            change.require_upgraded("names for the NOT NULL of a domain")?;
+            expect_free(checks, to)?;
+            domain.not_null_name = Some(to.clone());
+        }
         TypeChange::RenameCheck { from, to } => {
             let at = position(checks, from)?;
             expect_free(checks, to)?;

@@ -260,6 +260,9 @@ fn alter_table_action(
             let stored = row_of(table);
             let old = row_column(&stored, column, table)?;
             let at = stored.iter().position(|c| c.name == column.name);
+            if using.is_some() && table.of_type.is_some() {
+                return Err(SqlError::new("42809", "cannot alter column type of typed table"));
+            }
             // The values would be computed again, and USING would be lost.
             if using.is_some() && at.is_some_and(|at| table.columns[at].generated.is_some()) {
                 let message = "cannot specify USING when altering type of generated column";

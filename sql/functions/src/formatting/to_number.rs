@@ -24,6 +24,7 @@ pub(crate) fn register(r: &mut Registry) {
         match template.roman {
             Some(_) => reading::roman_numeral(input, &template),
             None if call.bound.gives_released_result => reading::as_released(input, &template),
+            None if text(args, 1)?.is_empty() => Ok(datum::Datum::Null),
             None => reading::number(input, &template),
         }
     });

@@ -81,12 +81,17 @@ impl Facts {
                 on(ty)
             }
             (ObjectKind::Table | ObjectKind::Sequence, _) => on(Securable::Relation(oid)),
-            (_, ObjectName::Column { column, number, .. }) => columns
-                .filter(|(id, name)| {
-                    column.map_or(id.0 as i16 == *number, |column| column == *name)
-                })
-                .map(on_column)
-                .collect(),
+            (_, ObjectName::Column { column, number, .. }) => {
+                columns
+                    .chain(catalog::SYSTEM_COLUMNS.into_iter().filter_map(|name| {
+                        Some((catalog::ColumnId::of_system_column(name)?, name))
+                    }))
+                    .filter(|(id, name)| {
+                        column.map_or(id.0 as i16 == *number, |column| column == *name)
+                    })
+                    .map(on_column)
+                    .collect()
+            }
             (ObjectKind::AnyColumn, _) => {
                 on(Securable::Relation(oid)) | columns.map(on_column).collect()
             }

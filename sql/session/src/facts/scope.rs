@@ -63,7 +63,12 @@ impl CatalogScope {
                 let Some(relation) = oid.and_then(|oid| self.catalog.relation_by_oid(oid)) else {
                     return Ok(None);
                 };
+                let is_system = match column {
+                    Some(name) => catalog::SYSTEM_COLUMNS.contains(&name),
+                    None => catalog::ColumnId(number.cast_unsigned()).is_of_system_column(),
+                };
                 match column {
+                    _ if is_system && matches!(relation, catalog::Relation::Table(_)) => Ok(oid),
                     Some(name) if !has_column(&relation, |_, own| own == name) => {
                         let of = relation.name();
                         let message =

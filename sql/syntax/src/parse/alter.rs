@@ -361,6 +361,15 @@ impl Parser<'_> {
             {
                 Ok(Stmt::AlterObject { kind, name, if_exists, action: AlterObjectAction::Nothing })
             }
+            ObjectKind::Index if self.at_word("alter") => match self.alter_table_action()? {
+                AlterTableAction::SetColumnOptions { .. } => Err(sql_error::SqlError::new(
+                    "42809",
+                    format!(
+                        "ALTER action ALTER COLUMN ... SET cannot be performed on relation \"{name}\""
+                    ),
+                )),
+                _ => self.unsupported("this form of ALTER INDEX"),
+            },
             ObjectKind::Index => self.unsupported("this form of ALTER INDEX"),
             ObjectKind::MaterializedView => {
                 self.unsupported("this form of ALTER MATERIALIZED VIEW")

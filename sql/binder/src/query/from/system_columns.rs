@@ -248,6 +248,10 @@ pub(crate) fn system_column(
     let catalog = binder.context.catalog;
     let id = catalog::ColumnId::of_system_column(column).map(|id| usize::from(id.0));
     binder.need(Privileges::SELECT, relation, id);
+    // The text of a `ctid` may hold the key.
+    if let Some(table) = catalog.table(relation).filter(|_| column == "ctid") {
+        binder.need_each(Privileges::SELECT, relation, &table.primary_key_ordinals());
+    }
     if let Some(position) = position {
         return Ok(Some(read_column(binder, level, position, name.pos)));
     }

@@ -30,7 +30,7 @@ pub(super) fn with_defined_cast(
 ) -> Result<Expr> {
     let from = value.sql_type().clone();
     let Some(cast) = defined_cast(binder, &from, to, context) else {
-        if is_kind_of(binder.context.catalog, &from, to) {
+        if is_kind_of(binder, &from, to) {
             return as_row_of_parent(binder, value, to);
         }
         return with_casts_of_parts(binder, value, to, context);

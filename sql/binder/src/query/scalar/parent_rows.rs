@@ -1,16 +1,21 @@
 //! The row of a table as a row of its parent or of the type that it is OF: `child::parent`.
 
 use crate::state::Binder;
-use catalog::Catalog;
 use datum::{ColumnType, SqlType};
 use expr::Expr;
 use sql_error::SqlError;
 use syntax::Result;
 
-/// Whether `from` is the row type of a table that descends from `to`, or is OF it.
-pub(super) fn is_kind_of(catalog: &Catalog, from: &SqlType, to: &SqlType) -> bool {
-    if from.composite().is_none() || to.composite().is_none() || from.oid() == to.oid() {
+/// Whether `from` is the row type of a table that descends from `to`, or is OF it. For stored text, it was so once.
+pub(super) fn is_kind_of(binder: &Binder<'_>, from: &SqlType, to: &SqlType) -> bool {
+    let catalog = binder.context.catalog;
+    let Some((own, wanted)) =
+        from.composite().zip(to.composite()).filter(|_| from.oid() != to.oid())
+    else {
         return false;
+    };
+    if binder.in_stored_text() && wanted.names.iter().all(|name| own.names.contains(name)) {
+        return true;
     }
     let of = catalog.table(from.oid()).and_then(|own| own.of_type.as_ref());
     of.is_some_and(|own| own.0.oid() == to.oid())

@@ -163,7 +163,8 @@ fn inferred_arbiters(
             class.as_ref().is_none_or(|class| {
                 let mut declared = index.operator_classes.iter();
                 declared.any(|(at, name)| {
-                    *name == class.name && keys.get(*at).is_some_and(|own| is_same(own, key))
+                    family(name) == family(&class.name)
+                        && keys.get(*at).is_some_and(|own| is_same(own, key))
                 })
             })
         };
@@ -197,6 +198,10 @@ fn inferred_arbiters(
         return Err(OnConflict::no_arbiter());
     }
     Ok(found)
+}
+
+fn family(class: &str) -> &str {
+    if class == "varchar_pattern_ops" { "text_pattern_ops" } else { class }
 }
 
 fn index_keys(
