@@ -70,8 +70,8 @@ pub mod usage;
 pub mod view_shape;
 pub mod xmin;
 
-pub use builtin::SystemSchema;
 pub use builtin::virtual_tables::{VirtualColumn, VirtualTable};
+pub use builtin::{SYSTEM_COLUMNS, SystemSchema};
 pub use conflict::Resolution;
 pub use descriptor::acl::{self, Privileges, Securable};
 pub use descriptor::bound_sql::{BoundSql, RoutineBody};
@@ -106,6 +106,3 @@ pub const FIRST_NORMAL_OID: Oid = 16384;
 
 pub use privileges::permission_denied;
 pub use sql_error::SqlResult as Result;
-
-/// No column of a table can have one of these names.
-pub const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];

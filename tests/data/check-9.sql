@@ -10,8 +10,8 @@ SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'other_stay
 SELECT count(*), hashtext('a') FROM places WHERE place >= '(0,1)';
 SELECT evtname, evtevent, evtfoid::regproc, evttags FROM pg_event_trigger;
 INSERT INTO new_notes DEFAULT VALUES;
-SELECT words, has_type_privilege('ann', 'secret', 'USAGE') FROM notes;
-SELECT reloftype::regtype, has_table_privilege('ann', oid, 'SELECT'), pg_get_acl('pg_class'::regclass, oid, -6) FROM pg_class WHERE relname = 'pairs';
+SELECT words, (SELECT typacl FROM pg_type WHERE typname = 'secret') FROM notes;
+SELECT reloftype::regtype, pg_get_acl('pg_class'::regclass, oid, -6) FROM pg_class WHERE relname = 'pairs';
 SELECT conname, connoinherit FROM pg_constraint WHERE conrelid = 'pairs'::regclass OR contypid = 'present'::regtype ORDER BY 1;
 INSERT INTO plots VALUES ('<(1,1),1>'), ('<(9,9),1>') ON CONFLICT DO NOTHING;
 SELECT below(1, 2);

@@ -187,6 +187,14 @@ class Scenario:
         sql = f"CREATE DOMAIN {name} AS {type_} DEFAULT {value}; CREATE TABLE {name}_user (v {name})"
         return Definition(sql, [f"INSERT INTO {{s}}.{name}_user DEFAULT VALUES RETURNING v"])
 
+    def view_default(self, name: str) -> Definition:
+        type_, value = self.value()
+        sql = (
+            f"CREATE TABLE {name}_base (v {type_}); CREATE VIEW {name} AS SELECT v FROM {name}_base;"
+            f" ALTER VIEW {name} ALTER v SET DEFAULT {value}"
+        )
+        return Definition(sql, [f"INSERT INTO {{s}}.{name} DEFAULT VALUES RETURNING v"])
+
     def parameter_default(self, name: str) -> Definition:
         type_, value = self.value()
         header = f"CREATE FUNCTION {name}(v {type_} DEFAULT {value}) RETURNS {type_}"
@@ -279,5 +287,6 @@ KINDS: dict[str, Callable[[Scenario, str], Definition]] = {
     "RoutineBody": Scenario.routine,
     "TableOptions.expiration": Scenario.expiration,
     "TriggerDescriptor.when": Scenario.trigger,
+    "ViewDescriptor.defaults": Scenario.view_default,
     "ViewDescriptor.definition": Scenario.view,
 }

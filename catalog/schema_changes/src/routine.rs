@@ -3,6 +3,7 @@
 use crate::{CatalogChange, describe, grant};
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::routine::{Parameter, RoutineDescriptor, RoutineKind};
+use catalog::temporary::is_temporary;
 use catalog::{ObjectKey, Oid, Result, Securable};
 use sql_error::{SqlError, sqlstate};
 
@@ -69,7 +70,10 @@ pub fn alter_routine(
     let mut routine = RoutineDescriptor::clone(change.catalog.routine(oid).ok_or_else(missing)?);
     let (owner, schema) = (routine.owner, routine.schema);
     alter(&mut routine);
-    crate::temporary::check_place(schema, routine.schema)?;
+    if is_temporary(schema) != is_temporary(routine.schema) {
+        let message = "cannot move objects into or out of temporary schemas";
+        return Err(SqlError::new(sqlstate::FEATURE_NOT_SUPPORTED, message));
+    }
     routine.version += 1;
     change.expect_schema(routine.schema, &routine.name)?;
     if with_same_signature(change, &routine).is_some_and(|other| other.oid != oid) {

@@ -236,7 +236,7 @@ fn check_view_defaults(change: &CatalogChange, view: &ViewDescriptor) -> Result<
 }
 
 /// `container` is the relation's schema or owning table.
-pub(crate) fn check_place(relation: Oid, container: Oid) -> Result<()> {
+fn check_place(relation: Oid, container: Oid) -> Result<()> {
     match is_temporary(relation) == is_temporary(container) {
         true => Ok(()),
         false => Err(SqlError::new(

@@ -7,6 +7,9 @@ pub mod virtual_tables;
 
 use crate::Oid;
 
+/// No column of a table can have one of these names.
+pub const SYSTEM_COLUMNS: [&str; 6] = ["tableoid", "cmax", "xmax", "cmin", "xmin", "ctid"];
+
 /// OIDs of the catalogs that list objects: pg_description.classoid and the like.
 pub mod class {
     use crate::Oid;

@@ -5,6 +5,7 @@
 
 use super::operator::{Cast, Operator};
 use super::table::column_type_serde;
+use crate::temporary::is_temporary;
 use crate::{BoundSql, Dependency, Oid, RoutineBody};
 use datum::{ColumnType, SqlType};
 use serde::{Deserialize, Serialize};
@@ -130,7 +131,6 @@ pub enum FunctionRef {
 impl RoutineDescriptor {
     /// Whether it ends with the session. As in PostgreSQL, a routine cannot outlive a temporary row type in its signature.
     pub fn belongs_to_session(&self) -> bool {
-        use crate::temporary::is_temporary;
         is_temporary(self.schema)
             || self.types().any(|ty| ty.defined_oid().is_some_and(is_temporary))
     }

@@ -4,6 +4,7 @@ use crate::context::BindContext;
 use crate::oltp::oltp_plan;
 use crate::simplify::simplify;
 use crate::state::Binder;
+use crate::xmin_order::refuse_order_by_xmin;
 use expr::EvalContext;
 use plan::optimize::Plans;
 use plan::{DdlPlan, OutColumn, Plan, Planned, QueryPlan, Rel, Tag};
@@ -47,12 +48,12 @@ pub(crate) fn after_what_comes_first(binder: &mut Binder<'_>, body: Plan) -> Pla
 
 /// By key where one table and its keys suffice, else relational.
 pub(crate) fn query_plan(
-    rel: Rel,
+    mut rel: Rel,
     context: &BindContext<'_>,
     eval: &EvalContext<'_>,
 ) -> Result<Plan> {
     match oltp_plan(&rel, context) {
-        Some(oltp) => Ok(Plan::Oltp(Box::new(oltp))),
+        Some(oltp) => refuse_order_by_xmin(&mut rel).map(|()| Plan::Oltp(Box::new(oltp))),
         None => relational_plan(rel, eval),
     }
 }

@@ -40,6 +40,7 @@ pub const INTERVAL_FIELD_OVERFLOW: &str = "22015";
 pub const INVALID_REGULAR_EXPRESSION: &str = "2201B";
 pub const INVALID_ARGUMENT_FOR_LOGARITHM: &str = "2201E";
 pub const INVALID_ARGUMENT_FOR_POWER: &str = "2201F";
+pub const INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION: &str = "2201G";
 pub const INVALID_ROW_COUNT_IN_LIMIT_CLAUSE: &str = "2201W";
 pub const INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE: &str = "2201X";
 pub const CHARACTER_NOT_IN_REPERTOIRE: &str = "22021";
@@ -157,6 +158,8 @@ pub const IO_ERROR: &str = "58030";
 pub const UNDEFINED_FILE: &str = "58P01";
 
 pub const SNAPSHOT_TOO_OLD: &str = "72000";
+
+pub const CONFIG_FILE_ERROR: &str = "F0000";
 
 pub const RAISE_EXCEPTION: &str = "P0001";
 pub const NO_DATA_FOUND: &str = "P0002";

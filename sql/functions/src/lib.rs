@@ -13,6 +13,7 @@
 //! lsn                     pg_lsn, with its own operators and aggregates
 //! aggregates, window      accumulators, and the signatures of window functions
 //! search, extensions      text search; hstore, pg_trgm, vector and the other bundled extensions
+//! unaccent                text without accents, for the extension and its dictionary
 //! uuids, crypto           pgcrypto and uuid-ossp
 //! sets, arrays, strings   one family of types each, as are numbers, times, ranges, geometry and the remaining modules
 //! jsonpath, formatting    the interpreters of SQL/JSON paths and of to_char's templates
@@ -66,6 +67,7 @@ mod system;
 mod tids;
 mod times;
 mod type_io;
+mod unaccent;
 mod uuids;
 mod window;
 mod xml;

@@ -48,3 +48,17 @@ async fn commit_timestamps_ascend_and_find_the_changed_rows() {
         assert_eq!(c.run(own).await, c.run("select 200").await, "{table}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_grant_on_ctid_does_not_show_the_key() {
+    let db = Database::new();
+    let mut c = db.connect().await;
+    c.run("alter system set privileges = 'enforced'").await;
+    c.run("create table t (id int primary key); insert into t values (1); create role reader")
+        .await;
+    c.run("grant select (ctid) on t to reader; set role reader").await;
+    let refused = c.run("select ctid from t").await;
+    assert!(refused.contains("42501"), "{refused}");
+    c.run("reset role; grant select (id) on t to reader; set role reader").await;
+    assert!(c.run("select ctid from t").await.ends_with("SELECT 1"));
+}

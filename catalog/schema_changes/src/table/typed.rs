@@ -52,8 +52,10 @@ pub fn check_changed(before: &Catalog, after: &Catalog) -> Result<()> {
     {
         let Some(OfType(ty)) = &table.of_type else { continue };
         let wanted = attributes(after, ty);
-        let replaced =
-            table.columns.iter().find(|own| old.of_type.is_some() && old.column(own.id).is_none());
+        let replaced = table.columns.iter().find(|own| {
+            old.of_type.is_some()
+                && old.column_named(&own.name).is_some_and(|(_, was)| was.id != own.id)
+        });
         let replaced = replaced.map(|own| format!("column \"{}\" is new", own.name));
         if let Some(detail) =
             mismatch(table, wanted).or(replaced).filter(|_| attributes(before, ty) == wanted)

@@ -133,9 +133,7 @@ pub fn constraint_row(
     let is_clone = constraint.parent.is_some();
     let member = Member::Check(&constraint.name);
     let is_passed_on = stored.passes_on(member);
-    let is_inheritable = is_clone && constraint.index().is_none()
-        || is_passed_on
-        || (key.is_some() && stored.is_partitioned());
+    let is_inheritable = is_clone || is_passed_on || (key.is_some() && stored.is_partitioned());
     let parents = if is_passed_on { catalog.parents_with(stored, member).count() } else { 0 };
     let row = plain_row(table, constraint.oid, &constraint.name, stored.schema)
         .put("contype", letter)

@@ -16,6 +16,8 @@ const DIFFERENCES: &[(&str, &str, &str)] = &[
     ("function", "pg_current_xact_id_if_assigned()", "int8 f volatility=s strict=true set=false"),
     // Access lists are arrays of text.
     ("function", "acldefault(char,oid)", "_text f volatility=i strict=true set=false"),
+    ("function", "makeaclitem(oid,oid,text,bool)", "text f volatility=i strict=true set=false"),
+    ("function", "pg_get_acl(oid,oid,int4)", "_text f volatility=s strict=true set=false"),
     // It has two values.
     ("setting", "default_table_access_method", "enum"),
     // No setting has both a unit and fractions.

@@ -138,7 +138,7 @@ fn new_range(binder: &mut Binder<'_>, options: &[(Ident, TypeName)]) -> Result<N
             "multirange_type_name" => {
                 if value.name.schema() == Some("pg_catalog") && bind_type(binder, value).is_ok() {
                     let message = format!("type \"{}\" already exists", value.name.name());
-                    return Err(SqlError::new("42710", message));
+                    return Err(SqlError::new(sqlstate::DUPLICATE_OBJECT, message));
                 }
                 multirange =
                     Some((binder.creation_schema(&value.name)?, value.name.name().to_owned()));

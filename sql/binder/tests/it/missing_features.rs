@@ -13,10 +13,9 @@ fn missing_features_are_named() {
         ("alter foreign data wrapper w rename to v", "ALTER FOREIGN DATA WRAPPER"),
         ("alter foreign table f rename to g", "ALTER FOREIGN TABLE"),
         ("drop user mapping if exists for public server s", "DROP USER MAPPING"),
-        ("drop foreign data wrapper w", "DROP FOREIGN DATA WRAPPER"),
         ("create cast (varchar as json) without function", "a cast WITHOUT FUNCTION"),
         ("create operator family sizes using btree", "CREATE OPERATOR FAMILY"),
-        ("drop text search parser p", "DROP TEXT SEARCH"),
+        ("create text search template t (lexize = f)", "CREATE TEXT SEARCH PARSER or TEMPLATE"),
         ("alter table t enable replica rule r", "ENABLE RULE"),
         ("create function f() returns int language c as 'lib', 'f'", "LANGUAGE c"),
         (
@@ -29,7 +28,7 @@ fn missing_features_are_named() {
         ("revoke execute on function abs(int) from public", "changing the built-in function abs"),
         (
             "insert into t values (1) on conflict (id int4_ops) do nothing",
-            "an operator class in ON CONFLICT",
+            "operator class int4_ops in ON CONFLICT",
         ),
         ("select s from t order by s using *<", "ORDER BY ... USING *<"),
         ("select * from xmltable('/a' passing '<a/>' columns b int)", "XMLTABLE"),

@@ -133,7 +133,8 @@ impl<'a> Lexer<'a> {
 
     fn number(&mut self) -> Result<Token> {
         let prefixes = [("0x", 16), ("0X", 16), ("0o", 8), ("0O", 8), ("0b", 2), ("0B", 2)];
-        if let Some((_, radix)) = prefixes.into_iter().find(|(prefix, _)| self.accept(prefix)) {
+        let prefix = prefixes.into_iter().find(|(prefix, _)| self.accept(prefix));
+        if let Some((_, radix)) = prefix {
             if !self.take_digits(radix) {
                 return Err(self.error("trailing junk after numeric literal"));
             }
@@ -152,14 +153,12 @@ impl<'a> Lexer<'a> {
             self.next_char();
             return Err(self.error("trailing junk after numeric literal"));
         }
-        let types =
-            crate::TypeContext { version: crate::PgVersion::V18, ..crate::TypeContext::default() };
-        let crate::Datum::Numeric(number) =
-            crate::text::parse(&crate::SqlType::Numeric.into(), self.token_text(), &types)?
-        else {
-            return Err(self.error("invalid numeric literal"));
+        let digits = self.token_text().replace('_', "");
+        let number = match prefix {
+            Some((_, radix)) => Numeric::from_radix(&digits[2..], radix)
+                .ok_or_else(|| SqlError::value_out_of_range("numeric", self.token_text()))?,
+            None => digits.parse()?,
         };
-        let number = Numeric::clone(&number);
         self.digits += number.digits_before_point().max(0);
         if self.digits > DIGITS_MAX {
             let message = format!("the numbers in a jsonpath have more than {DIGITS_MAX} digits");

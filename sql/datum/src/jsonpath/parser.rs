@@ -285,7 +285,11 @@ impl Parser<'_> {
                 if *error.kind() != std::num::IntErrorKind::PosOverflow {
                     return self.unexpected();
                 }
-                let state = if method == Decimal { "22036" } else { "22031" };
+                let state = if method == Decimal {
+                    sqlstate::NON_NUMERIC_SQL_JSON_ITEM
+                } else {
+                    sqlstate::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME_FUNCTION
+                };
                 let message = "argument of jsonpath item method is out of range for type integer";
                 sql_error::SqlError::new(state, message)
             })?;

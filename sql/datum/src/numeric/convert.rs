@@ -26,6 +26,13 @@ impl From<BigInt> for Numeric {
 }
 
 impl Numeric {
+    /// The integer with these digits. `None` for a wrong digit, or for more than 4,096 of them.
+    pub(crate) fn from_radix(digits: &str, radix: u32) -> Option<Numeric> {
+        const DIGITS_MAX: usize = 4096;
+        let digits = Some(digits.as_bytes()).filter(|own| own.len() <= DIGITS_MAX)?;
+        BigInt::parse_bytes(digits, radix).map(Self::from)
+    }
+
     /// `float8::numeric`: 15 significant digits, as PostgreSQL converts.
     pub fn from_f64(v: f64) -> Numeric {
         Self::from_digits(v, 15)

@@ -155,6 +155,6 @@ fn boolean(value: &str) -> Result<bool> {
 }
 
 fn no_file(kind: &str, name: &str) -> SqlError {
-    SqlError::new("F0000", format!("could not open {kind} file \"{name}\""))
+    SqlError::new(sqlstate::CONFIG_FILE_ERROR, format!("could not open {kind} file \"{name}\""))
         .with_hint("Only the files that come with PostgreSQL are built in.")
 }

@@ -31,7 +31,7 @@ pub(super) fn numeric(input: &str, ctx: &TypeContext) -> Result<Numeric> {
 /// A sign, and the number in base 10 without underscores. `None` if the input has neither a prefix nor valid underscores.
 ///
 /// # Errors
-/// 22003 if a number with a prefix has more than 128 bits.
+/// 22003 if a number with a prefix has more than 4,096 digits.
 fn decimal(input: &str, name: &'static str, ctx: &TypeContext) -> Result<Option<String>> {
     if ctx.version == PgVersion::V15 {
         return Ok(None);
@@ -56,8 +56,8 @@ fn decimal(input: &str, name: &'static str, ctx: &TypeContext) -> Result<Option<
     {
         return Ok(None);
     }
-    let value = u128::from_str_radix(&digits, radix)
-        .map_err(|_| SqlError::value_out_of_range(name, input))?;
+    let value = Numeric::from_radix(&digits, radix)
+        .ok_or_else(|| SqlError::value_out_of_range(name, input))?;
     Ok(Some(format!("{sign}{value}")))
 }
 

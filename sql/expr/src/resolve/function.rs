@@ -133,7 +133,7 @@ impl Resolver<'_> {
         let bound = Arc::new(BoundFunction {
             routine: None,
             steps: None,
-            search_definitions: self.search_definitions(&args),
+            search_definitions: self.search_definitions(&args, &arg_types),
             def: FuncRef(def),
             arg_types,
             result_shape: shape.filter(|_| ty == SqlType::Record),
@@ -180,8 +180,14 @@ impl Resolver<'_> {
         })
     }
 
-    fn search_definitions(&self, args: &[Expr]) -> Vec<(u32, datum::search::Definition)> {
-        let Some(first) = args.first().filter(|own| own.sql_type().names_search_object()) else {
+    fn search_definitions(
+        &self,
+        args: &[Expr],
+        declared: &[ColumnType],
+    ) -> Vec<(u32, datum::search::Definition)> {
+        // An `oid` is passed for a `regconfig` without a cast.
+        let takes_object = declared.first().is_some_and(|own| own.ty.names_search_object());
+        let Some(first) = args.first().filter(|_| takes_object) else {
             return Vec::new();
         };
         let only = match first.as_const() {

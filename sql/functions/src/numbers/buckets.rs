@@ -22,10 +22,16 @@ pub(super) fn register(r: &mut Registry) {
     r.strict("width_bucket(anycompatible, anycompatiblearray) int4", |args, call| {
         let (order, ty, bounds) = (call.bound.order.as_ref(), call.arg_type(0), array(args, 1)?);
         if bounds.dims.len() > 1 {
-            return Err(SqlError::new("2202E", "thresholds must be one-dimensional array"));
+            return Err(SqlError::new(
+                sql_error::sqlstate::ARRAY_SUBSCRIPT_ERROR,
+                "thresholds must be one-dimensional array",
+            ));
         }
         if bounds.items.iter().any(Datum::is_null) {
-            return Err(SqlError::new("22004", "thresholds array must not contain NULLs"));
+            return Err(SqlError::new(
+                sql_error::sqlstate::NULL_VALUE_NOT_ALLOWED,
+                "thresholds array must not contain NULLs",
+            ));
         }
         let at = bounds
             .items
@@ -83,5 +89,5 @@ fn check(
         () if are_bounds_equal => "lower bound cannot equal upper bound",
         () => return Ok(()),
     };
-    Err(SqlError::new("2201G", problem))
+    Err(SqlError::new(sql_error::sqlstate::INVALID_ARGUMENT_FOR_WIDTH_BUCKET_FUNCTION, problem))
 }

@@ -2,7 +2,7 @@
 
 use super::tokenizer::tokenize;
 use super::{Config, TokenKind};
-use crate::extensions::unaccent::unaccent;
+use crate::unaccent::unaccent;
 use datum::search::{Lexizer, WORD_BYTES_MAX};
 use expr::{Ctype, EvalContext, Result};
 use pagefind_stem::{Algorithm, Stemmer};

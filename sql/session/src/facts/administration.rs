@@ -13,7 +13,10 @@ impl Administration for Facts {
     fn temporary_files(&self) -> expr::Result<Vec<(String, i64, i64)>> {
         let rights = &self.scope.authority.rights;
         if !rights.inherits(catalog::builtin::roles::MONITOR) {
-            return Err(SqlError::new("42501", "permission denied for function pg_ls_tmpdir"));
+            return Err(SqlError::new(
+                sqlstate::INSUFFICIENT_PRIVILEGE,
+                "permission denied for function pg_ls_tmpdir",
+            ));
         }
         Ok(sql_base::spill::files())
     }

@@ -138,7 +138,7 @@ fn errors_name_the_text_and_its_character_position() {
         ("$1ab$", "trailing junk after parameter", "$1a", 1),
         ("a $b", "syntax error", "$", 3),
         ("a {", "syntax error", "{", 3),
-        ("E'a\\u12'", "invalid Unicode escape value", "'a\\u", 2),
+        ("E'a\\u0000'", "invalid Unicode escape value", "'a\\u0000", 2),
         ("U&'\\41'", "invalid Unicode escape", "'\\41'", 3),
         ("U&'\\41' /*", "unterminated /* comment", "/*", 9),
         ("U&'a' uescape '+'", "invalid Unicode escape character", "'+'", 15),
@@ -147,6 +147,7 @@ fn errors_name_the_text_and_its_character_position() {
         let expected = SqlError::syntax(format!("{message} at or near \"{near}\"")).at(position);
         assert_eq!(tokenize(sql).err(), Some(expected), "{sql:?}");
     }
+    assert_eq!(tokenize(r"E'a\u12'").unwrap_err().sqlstate, "22025");
     assert_eq!(tokenize(r"E'\xff'").unwrap_err().sqlstate, "22021");
 }
 

@@ -71,29 +71,33 @@ pub(super) fn name_in_definition(binder: &Binder<'_>, name: &Ident) -> Result<Op
     // The check of a domain has a row without a name.
     let has_table = level.scope.tables.iter().any(|own| !own.alias.is_empty());
     let (state, message) = match level.clause {
-        Clause::Default => {
-            ("0A000", "cannot use column reference in DEFAULT expression".to_owned())
-        }
-        Clause::PartitionBound => {
-            ("0A000", "cannot use column reference in partition bound expression".to_owned())
-        }
+        Clause::Default => (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot use column reference in DEFAULT expression".to_owned(),
+        ),
+        Clause::PartitionBound => (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "cannot use column reference in partition bound expression".to_owned(),
+        ),
         _ if !has_table || !catalog::SYSTEM_COLUMNS.contains(&column) => return Ok(None),
         // Its value is known once the table exists.
         Clause::Check if column == "tableoid" => return Ok(Some(Expr::null(SqlType::Oid))),
         Clause::Check => (
-            "42P10",
+            sqlstate::INVALID_COLUMN_REFERENCE,
             format!("system column \"{column}\" reference in check constraint is invalid"),
         ),
-        Clause::Generated if column == "tableoid" => {
-            ("0A000", "tableoid in a generation expression is not supported".to_owned())
-        }
+        Clause::Generated if column == "tableoid" => (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "tableoid in a generation expression is not supported".to_owned(),
+        ),
         Clause::Generated => (
-            "42P10",
+            sqlstate::INVALID_COLUMN_REFERENCE,
             format!("cannot use system column \"{column}\" in column generation expression"),
         ),
-        Clause::IndexPredicate => {
-            ("0A000", "index creation on system columns is not supported".to_owned())
-        }
+        Clause::IndexPredicate => (
+            sqlstate::FEATURE_NOT_SUPPORTED,
+            "index creation on system columns is not supported".to_owned(),
+        ),
         _ => return Ok(None),
     };
     Err(binder.error(state, message, name.pos))

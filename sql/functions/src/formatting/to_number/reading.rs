@@ -140,7 +140,7 @@ pub(super) fn as_released(input: &str, template: &Template) -> EvalResult {
     }
     if digits.trim_end_matches('.').is_empty() {
         return Err(SqlError::new(
-            "22P02",
+            sqlstate::INVALID_TEXT_REPRESENTATION,
             format!(
                 "invalid input syntax for type numeric: \"{}\"",
                 input.chars().filter(|c| !c.is_ascii_digit()).collect::<String>()
@@ -158,7 +158,10 @@ pub(super) fn as_released(input: &str, template: &Template) -> EvalResult {
 /// Accepts only the standard form of a numeral, and ignores the text after it.
 pub(super) fn roman_numeral(input: &str, template: &Template) -> EvalResult {
     if template.marks.iter().any(|mark| !matches!(mark, Mark::Literal(_))) {
-        return Err(SqlError::new("42601", "\"RN\" is incompatible with other formats"));
+        return Err(SqlError::new(
+            sqlstate::SYNTAX_ERROR,
+            "\"RN\" is incompatible with other formats",
+        ));
     }
     let worth = |c: char| {
         let at = "IVXLCDM".find(c.to_ascii_uppercase())?;
@@ -172,7 +175,7 @@ pub(super) fn roman_numeral(input: &str, template: &Template) -> EvalResult {
     };
     let value = Numeric::from(letters.iter().enumerate().map(signed).sum::<i64>());
     if !roman(&value, false).eq_ignore_ascii_case(&input[..letters.len()]) {
-        return Err(SqlError::new("22P02", "invalid Roman numeral"));
+        return Err(SqlError::new(sqlstate::INVALID_TEXT_REPRESENTATION, "invalid Roman numeral"));
     }
     Ok(value.into())
 }
