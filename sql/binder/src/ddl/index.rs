@@ -187,6 +187,13 @@ pub(super) fn index_key(
         ExprKind::Column(parts) if parts.len() == 1 => {
             key.name.clone_from(&parts[0].name);
             let missing = || {
+                if clause == Clause::PartitionKey
+                    && catalog::SYSTEM_COLUMNS.contains(&key.name.as_str())
+                {
+                    let message =
+                        format!("cannot use system column \"{}\" in partition key", key.name);
+                    return SqlError::new(sqlstate::INVALID_OBJECT_DEFINITION, message);
+                }
                 SqlError::new(
                     sqlstate::UNDEFINED_COLUMN,
                     format!("column \"{}\"{place} does not exist", key.name),

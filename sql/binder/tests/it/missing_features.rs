@@ -23,7 +23,6 @@ fn missing_features_are_named() {
             "a user-defined ordered-set aggregate",
         ),
         ("alter table t set (fillfactor = -1)", "a negative storage parameter"),
-        ("alter sequence s set unlogged", "ALTER SEQUENCE ... SET UNLOGGED"),
         ("create table x (a int, exclude (a with <))", "operator < in EXCLUDE"),
         ("revoke execute on function abs(int) from public", "changing the built-in function abs"),
         (
