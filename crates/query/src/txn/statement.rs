@@ -73,16 +73,18 @@ impl Transaction {
                 self.context.follower_reads.near_snapshot(&wish, spans).await?
             }
         };
-        let Some((snapshot, staleness)) = snapshot else {
-            let snapshot = self.start_strong().await?;
-            let hints = self.hints_over(wish, snapshot);
-            let mut state = self.state.lock();
-            (state.guarantee.asked, state.guarantee.waited) = (wish.level, started.elapsed());
-            if hints.is_some() {
-                (state.level, state.guarantee.served) = (wish.level, wish.level);
-                state.hints = hints;
-            }
-            return Ok(snapshot);
+        let (snapshot, staleness) = match snapshot {
+            Some(snapshot) => snapshot,
+            None => match self.start_at_leaders(wish, started).await {
+                // An outdated replica was passed over while the leaders seemed in reach. It is better than no answer.
+                Err(error @ KvError::Unavailable { .. })
+                    if wish.level == ConsistencyLevel::Eventual && wish.staleness_max.is_none() =>
+                {
+                    let again = self.context.follower_reads.near_snapshot(wish, spans).await;
+                    again.ok().flatten().ok_or(error)?
+                }
+                answer => return answer,
+            },
         };
         let hints = kept.is_none().then(|| self.hints_over(wish, snapshot)).flatten();
         let guarantee = Guarantee {
@@ -129,6 +131,19 @@ impl Transaction {
         let started = Instant::now();
         let snapshot = self.start_at(self.draw_snapshot().await?, false, by_quorum);
         self.state.lock().guarantee.waited += started.elapsed();
+        Ok(snapshot)
+    }
+
+    /// Serves a causal or eventual statement as a strong one.
+    async fn start_at_leaders(&self, wish: &ReadWish, started: Instant) -> KvResult<Timestamp> {
+        let snapshot = self.start_strong().await?;
+        let hints = self.hints_over(wish, snapshot);
+        let mut state = self.state.lock();
+        (state.guarantee.asked, state.guarantee.waited) = (wish.level, started.elapsed());
+        if hints.is_some() {
+            (state.level, state.guarantee.served) = (wish.level, wish.level);
+            state.hints = hints;
+        }
         Ok(snapshot)
     }
 

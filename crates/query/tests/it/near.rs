@@ -270,6 +270,40 @@ async fn each_level_keeps_its_promise_on_both_sides_of_a_cut() {
     .await;
 }
 
+/// The node still takes the leaders to be in reach when the read begins.
+#[apply(simulated!)]
+async fn an_outdated_replica_serves_an_eventual_read_if_the_leaders_fail() {
+    let cluster = Cluster::start_tuned(&[1, 2, 3], impatient()).await;
+    put(&cluster.kv(1), &[("a", "1")]).await.unwrap();
+    for range in [replication::SYSTEM_RANGE, DATA_RANGE] {
+        cluster.transfer(range, 1).await;
+    }
+    // The follower hears the others, but the leader closes timestamps only by hand.
+    cluster.kv(3).close_timestamps(INTERVAL);
+    let (follower, eventual) = (cluster.kv(3), wish(ConsistencyLevel::Eventual));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    close_by_hand(&cluster, 3).await;
+    assert_eq!(look(&follower, "a", eventual).await.unwrap().1.served, ConsistencyLevel::Eventual);
+
+    // The follower learns of a much later closed timestamp, at an entry that it lacks.
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    let group: Arc<dyn Group> = cluster.nodes[&1].store.group(DATA_RANGE).unwrap();
+    let now = cluster.kv(1).now().await.unwrap();
+    let closing = cluster.nodes[&1].evaluator.close(&group, now).await.unwrap().unwrap();
+    cluster.nodes[&3].evaluator.note_closing(Closing {
+        index: core_domain::LogSequenceNumber(closing.index.0 + 1000),
+        ..closing
+    });
+    // A bound on staleness makes the node ask the oracle, and so learn that it is in reach.
+    let bounded = ReadWish { staleness_max: Some(INTERVAL), ..eventual };
+    look(&follower, "a", bounded).await.unwrap();
+    assert_eq!(look(&follower, "a", eventual).await.unwrap().1.served, ConsistencyLevel::Strong);
+
+    cluster.net_cut(3);
+    let (found, guarantee) = look(&follower, "a", eventual).await.unwrap();
+    assert_eq!((found.as_deref(), guarantee.served), (Some("1"), ConsistencyLevel::Eventual));
+}
+
 /// All plugs are pulled, and one node comes back.
 #[apply(simulated!)]
 async fn a_node_that_is_started_alone_serves_what_it_had_and_vouches_for_no_age() {
