@@ -86,10 +86,7 @@ impl Acl {
         let name = |role| match catalog.role(role) {
             None if role == PUBLIC => String::new(),
             None => role.to_string(),
-            Some(role) if role.name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') => {
-                role.name.clone()
-            }
-            Some(role) => format!("\"{}\"", role.name.replace('"', "\"\"")),
+            Some(role) => datum::keywords::quote_in_acl(&role.name),
         };
         let text = |item: &AclItem| {
             let mut letters = String::new();

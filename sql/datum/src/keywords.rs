@@ -276,6 +276,14 @@ pub fn quote_identifier(name: &str) -> Cow<'_, str> {
     }
 }
 
+/// A role's name as an item of an ACL shows it.
+pub fn quote_in_acl(name: &str) -> String {
+    match name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'_') {
+        true => name.to_owned(),
+        false => format!("\"{}\"", name.replace('"', "\"\"")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use crate::args::{array, mismatch, oid, text, texts};
 use datum::blanks::TrimBlanks;
-use datum::keywords::quote_identifier;
+use datum::keywords::{quote_identifier, quote_in_acl};
 use datum::{Datum, SqlType};
 use expr::registry::Registry;
 use expr::session_facts::{ObjectKind, ObjectName};
@@ -127,10 +127,7 @@ fn make_acl_item(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 fn role_in_acl(role: u32, call: &Invocation<'_>) -> String {
     let name = call.ctx.facts.object_names().role_name(role).unwrap_or_else(|| role.to_string());
-    match name.bytes().all(|own| own.is_ascii_alphanumeric() || own == b'_') {
-        true => name,
-        false => format!("\"{}\"", name.replace('"', "\"\"")),
-    }
+    quote_in_acl(&name)
 }
 
 /// In the order in which an ACL item shows them.

@@ -285,7 +285,7 @@ impl Lexer<'_> {
                 // Its digits are missing, so `unescape_backslashes` gave up right after the letter.
                 match self.sql[..end].ends_with(['u', 'U']) {
                     true => SqlError::new("22025", "invalid Unicode escape")
-                        .with_hint("Unicode escapes must be \\uXXXX or \\UXXXXXXXX.")
+                        .with_hint("Write \\u with four hexadecimal digits, or \\U with eight.")
                         .at(char_position(self.sql, start)),
                     false => self.error("invalid Unicode escape value", start, end),
                 }
