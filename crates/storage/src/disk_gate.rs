@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Followers ask for every append, which must not cost a system call each.
@@ -24,16 +25,18 @@ pub struct DiskGate {
     dir: PathBuf,
     ballast: Ballast,
     measured: Mutex<Option<(Instant, Option<Space>)>>,
+    /// What the writes that the engine has accepted will still take.
+    promised_bytes: AtomicU64,
     compaction_refused: Mutex<Option<Instant>>,
     warned: Mutex<Option<Instant>>,
 }
 
 impl DiskGate {
-    /// `dir` is the engine's directory. All that a gate decides by is on the disk, so several may exist for it.
+    /// `dir` is the engine's directory. All that [`Self::has_room`] decides by is on the disk, so several gates may exist for it.
     pub fn new(dir: &Path) -> Self {
-        let (measured, compaction_refused, warned) = Default::default();
+        let (measured, promised_bytes, compaction_refused, warned) = Default::default();
         let ballast = Ballast::new(dir);
-        Self { dir: dir.to_owned(), ballast, measured, compaction_refused, warned }
+        Self { dir: dir.to_owned(), ballast, measured, promised_bytes, compaction_refused, warned }
     }
 
     /// Whether `claim` may take `bytes` more. A file system that does not report its space is trusted.
@@ -49,16 +52,26 @@ impl DiskGate {
         self.has_room(claim, bytes) || device(directory) != device(&self.dir)
     }
 
+    /// Keeps `bytes` from compactions. RocksDB deletes no file while a write to its log waits, not even the output of a compaction
+    /// that has failed. So a compaction that took the room of accepted writes would stop the node for good.
+    pub(crate) fn promise(&self, bytes: u64) {
+        self.promised_bytes.store(bytes, Ordering::Relaxed);
+    }
+
     /// For each piece of a compaction's output. Its size cannot be known before, and the compactions that free most write least.
     pub(crate) fn admits_compaction(&self, bytes: u64) -> bool {
-        self.note_compaction(self.has_room(Claim::Compaction, bytes))
+        // A compaction can write megabytes within the age of a measurement.
+        *self.measured.lock() = None;
+        let promised = self.promised_bytes.load(Ordering::Relaxed);
+        self.note_compaction(self.has_room(Claim::Compaction, bytes + promised))
     }
 
     /// The file system has refused `bytes` of a compaction. Returns whether to write them again.
     pub(crate) fn make_room_for_compaction(&self, bytes: u64) -> bool {
         // Under a quota, the file system reports space that it does not give.
         let space = self.space().map(|space| Space { available: 0, ..space });
-        let fits = |space: Space| space.admits(Claim::Compaction, bytes, self.ballast.bytes());
+        let needed = bytes + self.promised_bytes.load(Ordering::Relaxed);
+        let fits = |space: Space| space.admits(Claim::Compaction, needed, self.ballast.bytes());
         self.note_compaction(space.is_some_and(fits) && self.release(bytes))
     }
 
@@ -131,5 +144,20 @@ impl DiskGate {
             *self.compaction_refused.lock() = Some(Instant::now());
         }
         is_admitted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_compaction_leaves_the_room_of_accepted_writes() {
+        let dir = tempfile::tempdir().unwrap();
+        let gate = DiskGate::new(dir.path());
+        assert!(gate.admits_compaction(1));
+        gate.promise(space_of(dir.path()).unwrap().total);
+        assert!(!gate.admits_compaction(1));
+        assert!(gate.has_room(Claim::LogEntry, 1));
     }
 }

@@ -312,7 +312,8 @@ impl Tail {
     }
 }
 
-fn cost(entry: &Entry) -> usize {
+/// About the bytes that `entry` takes, in memory or on disk.
+pub fn cost(entry: &Entry) -> usize {
     ENTRY_OVERHEAD
         + match &entry.payload {
             EntryPayload::Normal(proposal) => proposal.0.len(),

@@ -2,7 +2,9 @@
 
 use super::Store;
 use crate::descriptor::SYSTEM_RANGE;
+use crate::log::group::cost;
 use crate::network::message::Message;
+use crate::replica::Replica;
 use crate::snapshot;
 use core_domain::RangeId;
 use std::collections::HashMap;
@@ -36,12 +38,16 @@ impl Arrival {
 }
 
 impl Store {
-    pub(crate) fn has_room_for(&self, range: RangeId, message: &Message) -> bool {
+    pub(crate) fn has_room_for(&self, replica: &Replica, message: &Message) -> bool {
+        let range = replica.range();
         match message {
             // No space comes back without it.
             _ if range == SYSTEM_RANGE => true,
-            Message::Append(request) => {
-                request.entries.is_empty() || self.engine().has_room(Claim::LogEntry, 0)
+            Message::Append(request) if !request.entries.is_empty() => {
+                let bytes: u64 = request.entries.iter().map(|entry| cost(entry) as u64).sum();
+                let unapplied = replica.apply_backlog() * (bytes / request.entries.len() as u64);
+                // An entry and its rows each go to the write-ahead log, and then to a table file.
+                self.engine().has_room(Claim::LogEntry, 4 * bytes + 2 * unapplied)
             }
             Message::SnapshotChunk { id, chunk, .. } => {
                 self.has_room_for_chunk(range, *id, chunk.len() as u64)

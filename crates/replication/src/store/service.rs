@@ -93,7 +93,7 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     {
         replica.observer().transfer_received(range, request.from_leader().leader_id.term);
     }
-    if !replica.admits(&message) || !store.has_room_for(range, &message) {
+    if !replica.admits(&message) || !store.has_room_for(&replica, &message) {
         return Reply::Absent;
     }
     match message {

@@ -97,16 +97,24 @@ impl RocksEngine {
             return true;
         }
         let in_memory = || self.of_all("rocksdb.cur-size-all-mem-tables");
-        let unwritten = match claim {
-            Claim::Rows => in_memory() + self.next_compaction_bytes(),
-            Claim::LogEntry => in_memory(),
+        match claim {
+            Claim::Rows => {
+                let unwritten = in_memory();
+                gate.promise(unwritten);
+                gate.has_room(claim, bytes + unwritten + self.next_compaction_bytes())
+            }
+            Claim::LogEntry => {
+                let unwritten = in_memory();
+                let fits = gate.has_room(claim, bytes + unwritten);
+                gate.promise(if fits { bytes + unwritten } else { unwritten });
+                fits
+            }
             Claim::Garbage
             | Claim::Spill
             | Claim::Deletion
             | Claim::Cleanup
-            | Claim::Compaction => 0,
-        };
-        gate.has_room(claim, bytes + unwritten)
+            | Claim::Compaction => gate.has_room(claim, bytes),
+        }
     }
 
     /// A full disk stays so until it has some room to spare, or each flush would move leaderships back and forth.
