@@ -42,6 +42,7 @@ pub fn catalog_with(results: FunctionResults) -> Catalog {
         publications: Vec::new(),
         event_triggers: Vec::new(),
         change_log: None,
+        large_objects: crate::database::LargeObjects::default(),
         results,
     };
     let databases = [

@@ -7,6 +7,7 @@
 //! other index     /table/<id>/<index>/<columns><row key>       value: empty
 //! inverted index  /table/<id>/<index>/<term><row key>          see `plan::access::inverted`
 //! vector index    /table/<id>/<index>/<record>                 see `sql::exec::nearest`
+//! large value     /table/<id>/<2^32 - 2>/<value id><chunk>     see chunks.rs
 //! moved row       /table/<id>/<2^32 - 1>/<row key>             only ever deleted: see `sql::exec::partitions`
 //! sequence        /system/sequence/<oid, ten digits>           value: SequenceState
 //! ```
@@ -14,6 +15,9 @@
 //! Columns are encoded by `datum::memcmp`, each in its own direction and with its own place for
 //! NULL, so byte order is index order. An entry of a unique index with a NULL among its columns is
 //! keyed like one of a non-unique index, since NULLs do not collide (unless NULLS NOT DISTINCT).
+//!
+//! If the index stores INCLUDE columns, each entry's value begins with them: the length of their part, and then for each its length
+//! plus one (zero is NULL) and its [payload](datum::codec). Lengths are LEB128.
 //!
 //! Example: `t(a int primary key, b text unique)`, table 6.100, row (7, 'x'):
 //!
@@ -26,11 +30,10 @@
 
 use crate::descriptor::table::{self, ROWS_INDEX};
 use crate::{Catalog, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor};
-use bytes::Bytes;
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::kv::Run;
 use core_domain::{Key, Span, Value};
-use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, memcmp};
+use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, codec, memcmp};
 use sql_error::SqlError;
 use std::ops::Bound;
 
@@ -42,6 +45,8 @@ pub struct IndexKeys {
     /// Entries without NULLs carry no row key.
     unique: bool,
     nulls_not_distinct: bool,
+    /// The ordinals and types of the columns that its values have.
+    included: Vec<(usize, SqlType)>,
     /// The prefix of the table's rows, to get from an entry to its row.
     rows: Key,
 }
@@ -83,6 +88,7 @@ impl RowKeys {
                 rows: prefix.clone(),
                 prefix,
                 columns: Vec::new(),
+                included: Vec::new(),
                 unique: true,
                 nulls_not_distinct: false,
             },
@@ -178,6 +184,9 @@ impl IndexKeys {
         Self {
             prefix: Key::index_prefix(table.id, index.id),
             columns: columns.collect(),
+            included: (table.included_ordinals(index).into_iter())
+                .map(|at| (at, table.columns[at].ty.ty.clone()))
+                .collect(),
             unique: index.unique,
             nulls_not_distinct: index.nulls_not_distinct,
             rows: Key::index_prefix(table.id, ROWS_INDEX),
@@ -217,34 +226,92 @@ impl IndexKeys {
     pub fn entry(&self, row: &[Datum], row_key: &Key) -> Result<IndexEntry> {
         let suffix = RowKeys::suffix(row_key);
         let mut key = self.buffer(usize::MAX, if self.unique { 0 } else { suffix.len() });
-        let value = self.write_entry(row, row_key.as_slice(), &mut key)?;
-        let exclusive = value.is_some();
-        Ok(IndexEntry {
-            key: key.into(),
-            value: Bytes::copy_from_slice(value.unwrap_or_default()),
-            exclusive,
-        })
+        let exclusive = self.write_key(row, suffix, &mut key)?;
+        let mut value = Vec::new();
+        self.write_value(row, exclusive.then_some(suffix), &mut value);
+        Ok(IndexEntry { key: key.into(), value: value.into(), exclusive })
     }
 
-    /// The same without allocating. It replaces the contents of `key`. Returns the entry's value if it is exclusive; others have an
-    /// empty one.
+    /// The same without allocating: its key and its value, in `buffer`.
     ///
     /// # Errors
     /// As [`entry`](Self::entry).
-    pub fn write_entry<'k>(
+    pub fn write_entry<'b>(
         &self,
         row: &[Datum],
-        row_key: &'k [u8],
-        key: &mut Vec<u8>,
-    ) -> Result<Option<&'k [u8]>> {
+        row_key: &[u8],
+        buffer: &'b mut Vec<u8>,
+    ) -> Result<(&'b [u8], &'b [u8])> {
         let suffix = row_key.get(TABLE_KEY_HEADER..).unwrap_or_default();
+        let exclusive = self.write_key(row, suffix, buffer)?;
+        let key_bytes = buffer.len();
+        self.write_value(row, exclusive.then_some(suffix), buffer);
+        Ok(buffer.split_at(key_bytes))
+    }
+
+    /// Returns whether the entry is exclusive.
+    fn write_key(&self, row: &[Datum], suffix: &[u8], key: &mut Vec<u8>) -> Result<bool> {
         self.write_columns(row, key)?;
-        if self.unique && (self.nulls_not_distinct || !self.ordinals().any(|at| row[at].is_null()))
-        {
-            return Ok(Some(suffix));
+        let is_exclusive = self.unique
+            && (self.nulls_not_distinct || !self.ordinals().any(|at| row[at].is_null()));
+        if !is_exclusive {
+            key.extend_from_slice(suffix);
         }
-        key.extend_from_slice(suffix);
-        Ok(None)
+        Ok(is_exclusive)
+    }
+
+    #[inline]
+    fn write_value(&self, row: &[Datum], suffix: Option<&[u8]>, out: &mut Vec<u8>) {
+        if !self.included.is_empty() {
+            let all = out.len();
+            for (at, _) in &self.included {
+                let start = out.len();
+                codec::write_datum(&row[*at], out);
+                insert_length(out.len() - start + usize::from(!row[*at].is_null()), start, out);
+            }
+            insert_length(out.len() - all, all, out);
+        }
+        let suffix = suffix.unwrap_or_default();
+        out.reserve_exact(suffix.len());
+        out.extend_from_slice(suffix);
+    }
+
+    /// The part of an entry's value that has its INCLUDE columns, and the rest: the row key's columns if the entry is exclusive.
+    #[inline]
+    pub fn split_value<'v>(&self, value: &'v [u8]) -> (&'v [u8], &'v [u8]) {
+        if self.included.is_empty() {
+            return (&[], value);
+        }
+        let mut rest = value;
+        let bytes = take_length(&mut rest).map_or(0, |length| length.min(rest.len()));
+        value.split_at(value.len() - rest.len() + bytes)
+    }
+
+    /// Of the INCLUDE columns that its entries have.
+    pub fn included(&self) -> impl Iterator<Item = usize> {
+        self.included.iter().map(|(ordinal, _)| *ordinal)
+    }
+
+    /// Puts those of them that are among `ordinals` into their places in a table's `row`.
+    ///
+    /// # Errors
+    /// XX001 for bytes that are no value of this index.
+    pub fn decode_included(
+        &self,
+        mut value: &[u8],
+        ordinals: &[usize],
+        row: &mut [Datum],
+    ) -> Result<()> {
+        let damaged = || SqlError::corrupted("damaged INCLUDE columns in an index entry");
+        take_length(&mut value).ok_or_else(damaged)?;
+        for (at, ty) in &self.included {
+            let length = take_length(&mut value).ok_or_else(damaged)?;
+            let payload = value.split_off(..length.saturating_sub(1)).ok_or_else(damaged)?;
+            if ordinals.contains(at) {
+                row[*at] = if length == 0 { Datum::Null } else { codec::read_datum(ty, payload)? };
+            }
+        }
+        Ok(())
     }
 
     /// The key of the row that an entry stands for.
@@ -252,7 +319,7 @@ impl IndexKeys {
     /// # Errors
     /// XX001 for bytes that are no entry of this index.
     pub fn row_key(&self, entry: impl AsRef<[u8]>, value: &[u8]) -> Result<Key> {
-        let entry = entry.as_ref();
+        let (entry, (_, value)) = (entry.as_ref(), self.split_value(value));
         let suffix = if value.is_empty() {
             let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
             for column in &self.columns {
@@ -390,6 +457,26 @@ impl KeyColumn {
         )
         .map_err(|e| SqlError::new("54000", e.to_string()))
     }
+}
+
+fn insert_length(mut length: usize, at: usize, out: &mut Vec<u8>) {
+    let mut end = at;
+    while length >= 0x80 {
+        out.insert(end, length as u8 | 0x80);
+        (length, end) = (length >> 7, end + 1);
+    }
+    out.insert(end, length as u8);
+}
+
+fn take_length(input: &mut &[u8]) -> Option<usize> {
+    let count = input.iter().take(5).position(|byte| *byte < 0x80)? + 1;
+    Some(
+        input
+            .split_off(..count)?
+            .iter()
+            .rev()
+            .fold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)),
+    )
 }
 
 /// The first key after all that start with `key`; no table key is all 0xff, so there is one.

@@ -17,6 +17,8 @@
 //! options          checks of a table's WITH (...)
 //! conflict         how a table resolves conflicting provisional writes
 //! keys, rows       row keys and index entries; row values
+//! chunks           values that are stored outside their rows
+//! large_objects    their pages and owners
 //! xmin             the system column that tells a row's versions apart
 //! statistics       the results of ANALYZE, and their stored form
 //! view_shape       which writes a view takes
@@ -43,6 +45,7 @@
 
 pub mod bootstrap;
 pub mod builtin;
+pub mod chunks;
 pub mod conflict;
 pub mod deparse;
 pub mod derived_oids;
@@ -52,6 +55,7 @@ pub mod expiry_effects;
 pub mod feeds;
 pub mod index_checks;
 pub mod keys;
+pub mod large_objects;
 pub mod naming;
 pub mod older_dumps;
 pub mod options;

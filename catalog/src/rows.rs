@@ -1,7 +1,7 @@
 //! How rows become values.
 //!
 //! ```text
-//! byte  0            format (high nibble, 1) and width of offsets (low nibble: 1, 2 or 4 bytes)
+//! byte  0            format (high nibble: 1, or 2 if it has external values) and width of offsets (low nibble: 1, 2 or 4 bytes)
 //! bytes 1..3         n, number of slots, little-endian
 //! n bits             NULL mask, lowest bit first; padded to bytes
 //! n * width          end of each slot's payload, counted from the payloads' start, little-endian
@@ -15,6 +15,8 @@
 //! as its `missing` value; a dropped column's slot is written as NULL from then on, empty. Types
 //! are not in the row: a change of type that changes payloads rewrites the table.
 //!
+//! From format 9 on, a slot that is NULL by the mask and still has a payload holds the [`Pointer`] of an external value.
+//!
 //! Example: `(a int4, b text, c int4)`, row (7, 'hi', NULL):
 //!
 //! ```text
@@ -23,11 +25,13 @@
 
 use crate::xmin::{self, FROZEN};
 use crate::{ColumnDescriptor, ColumnId, Result, TableDescriptor};
-use core_domain::{Key, TxnId, Value};
+use core_domain::{Key, TableId, TxnId, Value};
+use datum::external::{External, Pointer};
 use datum::{ColumnType, Datum, SqlType, codec};
 use sql_error::SqlError;
 
 const FORMAT: u8 = 1;
+const FORMAT_WITH_EXTERNALS: u8 = 2;
 const HEADER_BYTES: usize = 3;
 const XMIN_BYTES: usize = 4;
 const XMIN_SLOT: usize = ColumnId::XMIN.0 as usize - 1;
@@ -90,11 +94,36 @@ impl Lineage {
     }
 }
 
+/// The external values of a stored row, also those in dropped columns.
+pub type Externals = Vec<(ColumnId, Pointer)>;
+
+/// Whether a stored row has external values.
+#[inline]
+pub fn has_externals(value: &[u8]) -> bool {
+    value.first().is_some_and(|head| head >> 4 == FORMAT_WITH_EXTERNALS)
+}
+
+/// # Errors
+/// XX001 for bytes that no [`RowEncoder`] wrote.
+#[inline]
+pub fn externals_of(value: &[u8]) -> Result<Externals> {
+    if has_externals(value) { RowView::new(value)?.externals() } else { Ok(Vec::new()) }
+}
+
+/// The pointer in a [`Slot::External`].
+///
+/// # Errors
+/// XX001 if it is damaged.
+pub fn read_pointer(stored: &[u8]) -> Result<Pointer> {
+    Pointer::read(stored).ok_or_else(|| SqlError::corrupt_catalog("pointer to a large value"))
+}
+
 /// Encodes rows of one version of a table.
 #[derive(Clone, Debug)]
 pub struct RowEncoder {
     /// For each slot, the ordinal of its column; dropped columns have none.
     slots: Vec<Option<usize>>,
+    table: TableId,
 }
 
 impl RowEncoder {
@@ -105,7 +134,7 @@ impl RowEncoder {
         for (ordinal, column) in columns.iter().enumerate() {
             slots[usize::from(column.id.0) - 1] = Some(ordinal);
         }
-        Self { slots }
+        Self { slots, table: table.id }
     }
 
     /// `row` holds every live column, in ordinal order.
@@ -122,7 +151,8 @@ impl RowEncoder {
 
     /// The same, at the end of `out`.
     pub fn append(&self, row: &[Datum], lineage: Lineage, out: &mut Vec<u8>) {
-        let write = |_, ordinal: usize, payload: &mut Vec<u8>| write_value(&row[ordinal], payload);
+        let write =
+            |_, ordinal: usize, payload: &mut Vec<u8>| self.write_value(&row[ordinal], payload);
         self.append_slots(lineage, out, write);
     }
 
@@ -152,10 +182,14 @@ impl RowEncoder {
     ) -> bool {
         let mut is_whole = true;
         let write = |slot, ordinal: usize, payload: &mut Vec<u8>| match old.slot(slot) {
-            _ if changed(ordinal) => write_value(&row[ordinal], payload),
+            _ if changed(ordinal) => self.write_value(&row[ordinal], payload),
             Ok(Slot::Payload(bytes)) => {
                 payload.extend_from_slice(bytes);
                 true
+            }
+            Ok(Slot::External(pointer)) => {
+                payload.extend_from_slice(pointer);
+                false
             }
             Ok(Slot::Null) => false,
             Ok(Slot::Absent) | Err(_) => {
@@ -167,7 +201,7 @@ impl RowEncoder {
         is_whole
     }
 
-    /// `write` gets a slot and its column's ordinal. It appends the payload, or returns false for NULL.
+    /// `write` gets a slot and its column's ordinal. It appends the payload, and returns false for NULL and for a pointer.
     fn append_slots(
         &self,
         lineage: Lineage,
@@ -181,9 +215,12 @@ impl RowEncoder {
         let ends = mask + n.div_ceil(8);
         let payloads = ends + n * FULL;
         out.resize(payloads, 0);
+        let mut format = FORMAT;
         for (slot, ordinal) in self.slots.iter().enumerate() {
+            let start = out.len();
             if !ordinal.is_some_and(|ordinal| write(slot, ordinal, out)) {
                 out[mask + slot / 8] |= 1 << (slot % 8);
+                format = if out.len() > start { FORMAT_WITH_EXTERNALS } else { format };
             }
             let end = (out.len() - payloads) as u32;
             out[ends + slot * FULL..][..FULL].copy_from_slice(&end.to_le_bytes());
@@ -194,7 +231,7 @@ impl RowEncoder {
             _ => FULL,
         };
         let [low, high] = (n as u16).to_le_bytes();
-        out[head..mask].copy_from_slice(&[(FORMAT << 4) | width as u8, low, high]);
+        out[head..mask].copy_from_slice(&[(format << 4) | width as u8, low, high]);
         for slot in 0..n {
             for byte in 0..width {
                 out[ends + slot * width + byte] = out[ends + slot * FULL + byte];
@@ -203,20 +240,26 @@ impl RowEncoder {
         out.drain(ends + n * width..payloads);
         lineage.write(out);
     }
-}
 
-/// False for NULL, which has no payload.
-fn write_value(value: &Datum, payload: &mut Vec<u8>) -> bool {
-    if !value.is_null() {
-        codec::write_datum(value, payload);
+    /// False for NULL, which has no payload, and for a pointer.
+    fn write_value(&self, value: &Datum, payload: &mut Vec<u8>) -> bool {
+        match value {
+            Datum::Null => {}
+            Datum::External(own) if own.table == self.table.to_u64() => own.pointer.write(payload),
+            value => {
+                codec::write_datum(value, payload);
+                return true;
+            }
+        }
+        false
     }
-    !value.is_null()
 }
 
 /// Decodes some columns of rows of a table; made once per plan.
 #[derive(Clone, Debug)]
 pub struct RowDecoder {
     columns: Vec<Wanted>,
+    table: TableId,
 }
 
 #[derive(Clone, Debug)]
@@ -238,7 +281,7 @@ impl RowDecoder {
                 missing: missing.unwrap_or_default(),
             }
         });
-        Self { columns: columns.collect() }
+        Self { columns: columns.collect(), table: table.id }
     }
 
     /// Every column, in ordinal order.
@@ -264,6 +307,10 @@ impl RowDecoder {
             row.push(match view.slot(column.slot)? {
                 Slot::Absent => column.missing.clone(),
                 Slot::Null => Datum::Null,
+                Slot::External(pointer) => {
+                    External::new(self.table.to_u64(), read_pointer(pointer)?, column.ty.clone())
+                        .into()
+                }
                 Slot::Payload(bytes) => codec::read_datum(&column.ty, bytes)
                     .map_err(|e| SqlError::corrupt_catalog(format_args!("row: {e}")))?,
             });
@@ -277,6 +324,7 @@ impl RowDecoder {
 pub struct RowView<'a> {
     slots: usize,
     width: usize,
+    has_externals: bool,
     mask: &'a [u8],
     ends: &'a [u8],
     payload: &'a [u8],
@@ -289,6 +337,8 @@ pub enum Slot<'a> {
     Absent,
     Null,
     Payload(&'a [u8]),
+    /// See [`read_pointer`].
+    External(&'a [u8]),
 }
 
 impl<'a> RowView<'a> {
@@ -298,7 +348,8 @@ impl<'a> RowView<'a> {
     pub fn new(value: &'a [u8]) -> Result<Self> {
         let damaged = || SqlError::corrupt_catalog("row header");
         let &[head, low, high, ref rest @ ..] = value else { return Err(damaged()) };
-        if head >> 4 != FORMAT {
+        let has_externals = head >> 4 == FORMAT_WITH_EXTERNALS;
+        if head >> 4 != FORMAT && !has_externals {
             let what = format_args!("row has unknown format {}", head >> 4);
             return Err(SqlError::corrupt_catalog(what));
         }
@@ -309,7 +360,30 @@ impl<'a> RowView<'a> {
         }
         let (mask, rest) = rest.split_at_checked(slots.div_ceil(8)).ok_or_else(damaged)?;
         let (ends, payload) = rest.split_at_checked(slots * width).ok_or_else(damaged)?;
-        Ok(Self { slots, width, mask, ends, payload })
+        Ok(Self { slots, width, has_externals, mask, ends, payload })
+    }
+
+    #[inline]
+    pub fn has_externals(&self) -> bool {
+        self.has_externals
+    }
+
+    /// Whether the value in `slot` is external.
+    #[inline]
+    pub fn is_external(&self, slot: usize) -> bool {
+        self.has_externals && matches!(self.slot(slot), Ok(Slot::External(_)))
+    }
+
+    /// # Errors
+    /// XX001 if the row is damaged.
+    pub fn externals(&self) -> Result<Externals> {
+        let mut all = Vec::new();
+        for slot in (0..self.slots).filter(|_| self.has_externals) {
+            if let Slot::External(pointer) = self.slot(slot)? {
+                all.push((ColumnId(slot as u16 + 1), read_pointer(pointer)?));
+            }
+        }
+        Ok(all)
     }
 
     /// The slot of column id `slot + 1`.
@@ -322,11 +396,22 @@ impl<'a> RowView<'a> {
             return Ok(if slot == XMIN_SLOT { self.xmin_slot() } else { Slot::Absent });
         }
         if self.mask[slot / 8] & (1 << (slot % 8)) != 0 {
-            return Ok(Slot::Null);
+            return if self.has_externals { self.masked_slot(slot) } else { Ok(Slot::Null) };
         }
+        self.bytes_of(slot).map(Slot::Payload)
+    }
+
+    #[cold]
+    fn masked_slot(&self, slot: usize) -> Result<Slot<'a>> {
+        self.bytes_of(slot).map(|own| if own.is_empty() { Slot::Null } else { Slot::External(own) })
+    }
+
+    #[inline]
+    fn bytes_of(&self, slot: usize) -> Result<&'a [u8]> {
         let start = if slot == 0 { 0 } else { self.end(slot - 1) };
-        let bytes = self.payload.get(start..self.end(slot));
-        bytes.map(Slot::Payload).ok_or_else(|| SqlError::corrupt_catalog("row offsets"))
+        self.payload
+            .get(start..self.end(slot))
+            .ok_or_else(|| SqlError::corrupt_catalog("row offsets"))
     }
 
     /// # Errors
@@ -335,7 +420,7 @@ impl<'a> RowView<'a> {
         match self.xmin_slot() {
             Slot::Payload(bytes) => codec::read_datum(&SqlType::Xid, bytes)
                 .map_err(|e| SqlError::corrupt_catalog(format_args!("xmin: {e}"))),
-            Slot::Absent | Slot::Null => Ok(Datum::Oid(xmin::FROZEN)),
+            Slot::Absent | Slot::Null | Slot::External(_) => Ok(Datum::Oid(xmin::FROZEN)),
         }
     }
 
@@ -358,6 +443,7 @@ impl<'a> RowView<'a> {
     /// XX001 if offsets do not fit the payload.
     pub fn project(&self, slots: &[usize], out: &mut Vec<u8>) -> Result<()> {
         let count = slots.last().map_or(0, |last| self.slots.min(last + 1));
+        let head = out.len();
         out.push((FORMAT << 4) | self.width as u8);
         out.extend_from_slice(&(count as u16).to_le_bytes());
         let mask = out.len();
@@ -368,6 +454,11 @@ impl<'a> RowView<'a> {
             match self.slot(slot)? {
                 Slot::Payload(bytes) if slots.binary_search(&slot).is_ok() => {
                     out.extend_from_slice(bytes)
+                }
+                Slot::External(pointer) if slots.binary_search(&slot).is_ok() => {
+                    out[head] = (FORMAT_WITH_EXTERNALS << 4) | self.width as u8;
+                    out[mask + slot / 8] |= 1 << (slot % 8);
+                    out.extend_from_slice(pointer);
                 }
                 _ => out[mask + slot / 8] |= 1 << (slot % 8),
             }

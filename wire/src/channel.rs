@@ -10,6 +10,7 @@
 use crate::outgoing::Outgoing;
 use bytes::{Buf, Bytes, BytesMut};
 use frontend::{BadFrame, SMALL_BYTES_MAX};
+use metering::OutOfMemory;
 use sql::{Metrics, SqlError};
 use std::io;
 use std::pin::Pin;
@@ -31,6 +32,8 @@ const READ_BYTES_MAX: usize = 512 * 1024;
 pub struct Frame {
     pub tag: u8,
     pub body: Bytes,
+    /// The node has no memory for the body, which is empty here.
+    pub refusal: Option<OutOfMemory>,
 }
 
 /// Why no frame came.
@@ -76,6 +79,8 @@ impl Stream {
 pub struct Channel {
     stream: Stream,
     input: BytesMut,
+    /// Bytes of a refused message that are still to come, and are thrown away.
+    discarding: usize,
     pub out: Outgoing,
     /// Bytes of `out` that have left.
     sent: usize,
@@ -92,6 +97,7 @@ impl Channel {
         Channel {
             stream,
             input: BytesMut::with_capacity(READ_BYTES),
+            discarding: 0,
             out: Outgoing::default(),
             sent: 0,
             sent_before: 0,
@@ -189,6 +195,7 @@ impl Channel {
         // A malformed message stays in the input, for the next read to report.
         while joined.len() < READ_BYTES
             && self.input.starts_with(b"d")
+            && frontend::frame_bytes(&self.input, READ_BYTES_MAX).is_ok()
             && let Ok(Some(frame)) = self.take_frame()
         {
             joined.extend_from_slice(&frame.body);
@@ -254,25 +261,58 @@ impl Channel {
     pub fn take_frame(&mut self) -> Result<Option<Frame>, ReadFailure> {
         let frame_bytes = match frontend::frame_bytes(&self.input, self.message_bytes_max)? {
             Some(frame_bytes) if frame_bytes <= self.input.len() => frame_bytes,
+            Some(frame_bytes) if frame_bytes > KEEP_BYTES => return Ok(self.grow_for(frame_bytes)),
             _ => return Ok(None),
         };
         let tag = self.input[0];
         let mut body = self.input.split_to(frame_bytes);
         body.advance(5);
-        if frame_bytes > KEEP_BYTES && self.input.is_empty() {
-            self.input = BytesMut::with_capacity(READ_BYTES);
+        if frame_bytes > KEEP_BYTES {
+            self.input = BytesMut::from(&self.input[..]);
         }
-        Ok(Some(Frame { tag, body: body.freeze() }))
+        Ok(Some(Frame { tag, body: body.freeze(), refusal: None }))
+    }
+
+    /// Makes room for more of a long message, or returns its refusal. The buffer grows fourfold up to exactly the message's size, so
+    /// the last move copies a quarter of it.
+    fn grow_for(&mut self, frame_bytes: usize) -> Option<Frame> {
+        if self.input.len() < self.input.capacity() {
+            return None;
+        }
+        let sizes = std::iter::successors(Some(frame_bytes), |size| Some(size / 4));
+        let size = sizes.take_while(|size| *size > self.input.len()).last().unwrap_or(frame_bytes);
+        match metering::bounded(size, || Ok(BytesMut::with_capacity(size))) {
+            Ok(mut grown) => {
+                grown.extend_from_slice(&self.input);
+                self.input = grown;
+                None
+            }
+            Err(refusal) => {
+                let input = std::mem::take(&mut self.input);
+                self.discarding = frame_bytes - input.len();
+                Some(Frame { tag: input[0], body: Bytes::new(), refusal: Some(refusal) })
+            }
+        }
     }
 
     /// Reads more, into room that is in proportion to what has arrived of the message.
     async fn fill(&mut self) -> Result<(), ReadFailure> {
-        self.input.reserve(self.input.len().clamp(READ_BYTES / 2, READ_BYTES_MAX));
+        // `grow_for` sizes the buffer for a long message.
+        let declared = frontend::frame_bytes(&self.input, self.message_bytes_max).ok().flatten();
+        if declared.is_none_or(|bytes| bytes <= KEEP_BYTES)
+            || self.input.len() == self.input.capacity()
+        {
+            let wanted = self.input.len().max(self.discarding);
+            self.input.reserve(wanted.clamp(READ_BYTES / 2, READ_BYTES_MAX));
+        }
         let count = self.stream.read_buf(&mut self.input).await?;
         if count == 0 {
             return Err(ReadFailure::Gone(io::ErrorKind::UnexpectedEof.into()));
         }
         self.metrics.iter().for_each(|metrics| metrics.bytes_received.inc_by(count as u64));
+        let discarded = self.discarding.min(self.input.len());
+        self.input.advance(discarded);
+        self.discarding -= discarded;
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl Default for WireConfig {
             require_tls: Requirement::None,
             connections_max: 1000,
             startup_timeout: Duration::from_secs(60),
-            message_bytes_max: 256 * 1024 * 1024,
+            message_bytes_max: crate::outgoing::MESSAGE_BYTES_MAX,
         }
     }
 }

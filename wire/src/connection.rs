@@ -152,7 +152,13 @@ impl Connection {
             }
             let encoding = self.follow_encoding();
             let begins_transaction = may_speak && matches!(frame.tag, b'Q' | b'P' | b'B' | b'E');
-            let handled = if begins_transaction
+            let handled = if let Some(refusal) = frame.refusal
+                && !self.extended.skipping
+                && frame.tag != b'd'
+            {
+                self.session.fail();
+                Box::pin(self.undecodable(frame.tag, SqlError::from(refusal).into())).await
+            } else if begins_transaction
                 && self.session.needs_admission()
                 && let Err(error) = Box::pin(self.session.await_admission()).await
             {
@@ -225,9 +231,9 @@ impl Connection {
             Message::Terminate => return Ok(Next::Leave),
             // What is left of a COPY whose end the client has not heard of yet.
             Message::CopyData | Message::CopyDone | Message::CopyFail(_) => {}
-            Message::FunctionCall => {
-                self.session.fail();
-                self.channel.error(&SqlError::unsupported("the function call protocol"));
+            Message::FunctionCall { function, arguments } => {
+                let result = Box::pin(self.call_function(function, &arguments)).await;
+                Box::pin(self.report_failure(result)).await?;
                 self.ready().await?;
             }
             Message::Password => {
@@ -270,6 +276,11 @@ impl Connection {
     async fn simple_query(&mut self, sql: &str) -> Result<(), Failure> {
         self.extended.forget_unnamed();
         let result = self.simple_statements(sql).await;
+        self.report_failure(result).await
+    }
+
+    /// For a message that is answered with ReadyForQuery. An error of its statement does not end the conversation.
+    async fn report_failure(&mut self, result: Result<(), Failure>) -> Result<(), Failure> {
         if let Err(Failure::Statement(error)) = result {
             self.send_notices();
             if is_fatal(&error) {

@@ -36,6 +36,10 @@ impl Connection {
                 }
                 () = stalled_in_drain(&self.drain) => return Err(shutting_down().into()),
             };
+            if let Some(refusal) = frame.refusal {
+                self.session.copy_fail(copy, "out of memory").await;
+                return Err(SqlError::from(refusal).into());
+            }
             match frontend::decode(frame.tag, &frame.body) {
                 Ok(Message::CopyData) => {
                     let data = self.channel.join_copy_data(frame.body);
@@ -81,9 +85,14 @@ impl Connection {
 
     pub(crate) async fn copy_out(&mut self, mut copy: Box<CopyOut>) -> Result<Ended, Failure> {
         self.channel.out.copy_out_response(copy.format, copy.columns);
-        while let Some(chunk) = self.limits.bound(&mut self.session, copy.next()).await? {
+        while let Some(mut chunk) = self.limits.bound(&mut self.session, copy.next()).await? {
+            let long = chunk.take_long_end();
             for message in chunk.messages() {
                 let written = self.channel.out.copy_data(message);
+                self.note(written)?;
+            }
+            if let Some(start) = long {
+                let written = self.channel.out.copy_data_in(chunk.into_bytes(), start);
                 self.note(written)?;
             }
             self.pace_rows().await?;

@@ -140,7 +140,7 @@ impl Connection {
             | Message::CopyData
             | Message::CopyDone
             | Message::CopyFail(_)
-            | Message::FunctionCall
+            | Message::FunctionCall { .. }
             | Message::Password
             | Message::Terminate => Ok(()),
         }

@@ -37,6 +37,7 @@ mod drain;
 mod encoding;
 mod extended;
 mod failure;
+mod function_call;
 mod limits;
 mod listeners;
 mod outgoing;

@@ -198,6 +198,14 @@ impl Outgoing {
         self.end(mark)
     }
 
+    /// As `copy_data` for the bytes of `buffer` from `start` on. It takes the buffer over, so a long row is not held twice.
+    pub fn copy_data_in(&mut self, mut buffer: Vec<u8>, start: usize) -> Result<(), SqlError> {
+        let mark = self.begin(b'd');
+        buffer.splice(..start, self.bytes.drain(..));
+        self.bytes = buffer;
+        self.end(mark)
+    }
+
     /// Their parts are shorter than a message may be.
     pub fn notification(&mut self, notification: &Notification) {
         let mark = self.begin(b'A');

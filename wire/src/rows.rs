@@ -32,10 +32,18 @@ impl Outgoing {
         self.u16(row.len() as u16);
         for (index, (value, column)) in row.iter().zip(columns).enumerate() {
             let binary = formats.is_binary(index);
+            let length = match value {
+                Datum::Bytea(bytes) if binary => bytes.len(),
+                Datum::Bytea(bytes) => 2 * bytes.len(),
+                other => other.as_str().map_or(0, str::len),
+            };
             // The buffer may double.
-            let bytes = self.bytes.len() + value.as_str().map_or(0, str::len);
+            let bytes = self.bytes.len() + length;
             // The text of each value may be far larger than the value.
-            let write = || self.value(value, &column.ty.ty, binary, session);
+            let write = || {
+                datum::reserve_output(&mut self.bytes, length);
+                self.value(value, &column.ty.ty, binary, session)
+            };
             if let Err(error) = metering::bounded(bytes, write) {
                 self.bytes.truncate(mark - 1);
                 return Err(error);
@@ -47,7 +55,22 @@ impl Outgoing {
         self.end_row(mark, columns, formats)
     }
 
-    /// The same of a row that is as it was stored.
+    /// FunctionCallResponse, which is a DataRow of one value without the count.
+    pub fn function_result(
+        &mut self,
+        row: &[Datum],
+        columns: &[ColumnDesc],
+        format: Formats<'_>,
+        session: &Session,
+    ) -> Result<(), SqlError> {
+        let start = self.bytes.len();
+        self.data_row(row, columns, format, session)?;
+        self.bytes[start] = b'V';
+        self.bytes.drain(start + 5..start + 7);
+        self.end(start + 1)
+    }
+
+    /// One DataRow, of a row that is as it was stored.
     pub fn stored_row(
         &mut self,
         row: &StoredRow,
@@ -159,6 +182,11 @@ impl Outgoing {
             Datum::Text(text) if !matches!(ty, SqlType::Xml) => {
                 self.bytes.extend_from_slice(text.as_bytes())
             }
+            Datum::Json(text) => self.bytes.extend_from_slice(text.as_bytes()),
+            Datum::Bytea(bytes) if datum::text::is_hex(ty, session.type_context()) => {
+                self.bytes.extend_from_slice(b"\\x");
+                datum::hex::append_hex(bytes, &mut self.bytes);
+            }
             Datum::Int4(value) => self.integer(i64::from(*value)),
             Datum::Int8(value) => self.integer(*value),
             Datum::Int2(value) => self.integer(i64::from(*value)),
@@ -216,6 +244,9 @@ pub fn parameters(
     let (context, encoding) = (session.input_context(types), session.client_encoding());
     let mut values = Vec::with_capacity(count);
     for (index, (bytes, ty)) in bind.parameters().zip(types).enumerate() {
+        if let Some(long) = bytes.filter(|bytes| bytes.len() > SCRATCH_BYTES_MAX) {
+            metering::bounded(long.len(), || Ok::<_, SqlError>(()))?;
+        }
         values.push(match bytes {
             None => Datum::Null,
             Some(bytes) if bind.parameter_formats.is_binary(index) => {

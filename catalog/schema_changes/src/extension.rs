@@ -1,9 +1,10 @@
 //! CREATE and ALTER EXTENSION.
 
-use crate::{CatalogChange, types};
-use catalog::builtin::class;
+use crate::{CatalogChange, NewType, NewTypeKind, TypeChange, types};
+use catalog::builtin::{BOOTSTRAP_ROLE, class};
 use catalog::extension::{Extension, ExtensionDescriptor};
 use catalog::{CommentKey, ObjectKey, Oid, Result};
+use sql_error::{SqlError, sqlstate};
 
 /// The caller has checked that the database does not have it. The extension that it requires is created too, if that is missing.
 ///
@@ -28,7 +29,34 @@ pub fn create_extension(
     change.put_extension(ExtensionDescriptor { oid, database, schema, name, owner });
     let key = CommentKey { class: class::EXTENSION, object: oid, sub: 0 };
     change.set_comment(key, Some(extension.comment.to_owned()));
-    Ok(())
+    extension.oid_domain.map_or(Ok(()), |name| create_domain(change, schema, name))
+}
+
+fn create_domain(change: &mut CatalogChange, schema: Oid, name: &str) -> Result<()> {
+    let kind = NewTypeKind::Domain {
+        base: datum::SqlType::Oid.into(),
+        not_null: false,
+        not_null_name: None,
+        default: None,
+        checks: Vec::new(),
+        collation: None,
+    };
+    let oid = types::create_type(change, NewType { schema, name: name.to_owned(), kind })?;
+    types::alter_type(change, oid, &TypeChange::Owner(BOOTSTRAP_ROLE))
+}
+
+/// An extension finds its domain by schema and name, so only the extension may `verb` it.
+///
+/// # Errors
+/// 2BP01.
+pub fn refuse_member(change: &CatalogChange, ty: Oid, verb: &str) -> Result<()> {
+    let catalog = &change.catalog;
+    let mut all = catalog.extensions_of(change.database);
+    let extension = all.find(|own| catalog.extension_domain(own) == Some(ty));
+    let Some((extension, ty)) = extension.zip(catalog.defined_type(ty)) else { return Ok(()) };
+    let message =
+        format!("cannot {verb} type {} because extension {} requires it", ty.name, extension.name);
+    Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message))
 }
 
 /// SET SCHEMA.
@@ -39,11 +67,12 @@ pub fn move_extension(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Resu
     let Some(own) = change.catalog.extension(oid).filter(|own| own.schema != schema) else {
         return Ok(());
     };
+    let domain = change.catalog.extension_domain(own);
     let moved = ExtensionDescriptor { schema, ..ExtensionDescriptor::clone(own) };
     change.expect_permanent_schema(schema, &moved.name)?;
     Extension::named(&moved.name).map_or(Ok(()), |own| expect_free_names(change, own, schema))?;
     change.put_extension(moved);
-    Ok(())
+    domain.map_or(Ok(()), |oid| types::alter_type(change, oid, &TypeChange::SetSchema(schema)))
 }
 
 fn expect_free_names(change: &CatalogChange, extension: &Extension, schema: Oid) -> Result<()> {

@@ -1,8 +1,9 @@
 //! GRANT and REVOKE on objects, and ALTER DEFAULT PRIVILEGES.
 
-use crate::CatalogChange;
+use crate::{CatalogChange, CatalogNotice};
 use catalog::acl::{Acl, AclItem, DefaultAcl};
-use catalog::{ObjectKey, Oid, Privileges, Result, Rights, Securable, temporary};
+use catalog::large_objects::Metadata;
+use catalog::{Catalog, ObjectKey, Oid, Privileges, Result, Rights, Securable, temporary};
 use datum::PgVersion;
 use sql_error::{SqlError, sqlstate};
 use syntax::schema::SecurableKind;
@@ -70,6 +71,40 @@ pub fn grant(
     Ok(())
 }
 
+/// As [`grant`]. Returns the warning.
+///
+/// # Errors
+/// As [`grant`].
+pub fn grant_on_large_object(
+    (oid, object): (Oid, &mut Metadata),
+    grant: &Grant,
+    wanted: Option<Privileges>,
+    rights: &Rights,
+    catalog: &Catalog,
+) -> Result<Option<CatalogNotice>> {
+    let mut acl = object.acl().into_owned();
+    let asked = wanted.unwrap_or(grant.all_on(SecurableKind::LargeObject));
+    let (grantor, possible) = best_grantor_in(&acl, object.owner, asked, rights);
+    if possible.is_empty()
+        && rights.inherited().is_some_and(|own| acl.privileges_of(own).is_empty())
+    {
+        let message = format!("permission denied for large object {oid}");
+        return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
+    }
+    apply(catalog, grant, &mut acl, grantor, object.owner, possible)?;
+    object.acl = Some(acl);
+    let falls_short = possible.is_empty() || (wanted.is_some() && possible != asked);
+    Ok(falls_short
+        .then(|| shortfall(grant, &format!("\"large object {oid}\""), possible.is_empty())))
+}
+
+/// What ALTER DEFAULT PRIVILEGES has set for a new large object of `owner`.
+pub fn acl_of_new_large_object(catalog: &Catalog, database: Oid, owner: Oid) -> Option<Acl> {
+    let wanted = (database, owner, SecurableKind::LargeObject);
+    let default = catalog.default_acls().find(|own| (own.database, own.role, own.kind) == wanted);
+    default.map(|own| own.acl.clone())
+}
+
 /// ALTER DEFAULT PRIVILEGES FOR ROLE `role`, IN SCHEMA `schema` unless that is zero.
 ///
 /// # Errors
@@ -83,11 +118,14 @@ pub fn grant_by_default(
     if schema == temporary::TEMPORARY_SCHEMA {
         return Err(SqlError::unsupported("default privileges in the temporary schema"));
     }
+    if kind == SecurableKind::LargeObject {
+        change.require_upgraded("privileges on large objects")?;
+    }
     let mut default = default_acl(change, role, schema, kind).cloned().unwrap_or_else(|| {
         let (oid, database) = (change.allocate_oid(), change.database);
         DefaultAcl { oid, database, role, schema, kind, acl: built_in_acl(role, schema, kind) }
     });
-    apply(change, grant, &mut default.acl, role, role, privileges)?;
+    apply(&change.catalog, grant, &mut default.acl, role, role, privileges)?;
     if schema == 0 {
         // The owner's is implied. If it were stored, the entry would never equal the built-in one again.
         let privileges = Privileges::MAINTAIN;
@@ -206,12 +244,20 @@ fn best_grantor(
     wanted: Privileges,
     rights: &Rights,
 ) -> (Oid, Privileges) {
-    let owner = change.catalog.owner(object);
-    let Some(roles) = rights.inherited() else { return (owner, wanted) };
     let mut acl = change.catalog.acl(object).into_owned();
     if let Securable::Column(relation, _) = object {
         acl.merge(&change.catalog.acl(Securable::Relation(relation)));
     }
+    best_grantor_in(&acl, change.catalog.owner(object), wanted, rights)
+}
+
+fn best_grantor_in(
+    acl: &Acl,
+    owner: Oid,
+    wanted: Privileges,
+    rights: &Rights,
+) -> (Oid, Privileges) {
+    let Some(roles) = rights.inherited() else { return (owner, wanted) };
     let candidates = roles.iter().map(|role| (*role, acl.grantable_by(&[*role], owner) & wanted));
     let best = candidates.min_by_key(|(_, possible)| (wanted - *possible).bits().count_ones());
     best.unwrap_or((rights.role(), Privileges::empty()))
@@ -225,7 +271,7 @@ fn change_acl(
     privileges: Privileges,
 ) -> Result<()> {
     let mut acl = change.catalog.acl(object).into_owned();
-    apply(change, grant, &mut acl, grantor, change.catalog.owner(object), privileges)?;
+    apply(&change.catalog, grant, &mut acl, grantor, change.catalog.owner(object), privileges)?;
     // A role that can grant nothing must not store the default list: that would lock it.
     if !privileges.is_empty() {
         set_acl(change, object, Some(acl));
@@ -234,7 +280,7 @@ fn change_acl(
 }
 
 fn apply(
-    change: &CatalogChange,
+    catalog: &Catalog,
     grant: &Grant,
     acl: &mut Acl,
     grantor: Oid,
@@ -250,19 +296,14 @@ fn apply(
     for &grantee in &grant.grantees {
         let item = AclItem { grantee, grantor, privileges, grantable };
         match grant.is_revoke {
-            true => acl.revoke(item, grant.cascade, owner, &change.catalog)?,
-            false => acl.grant(item, owner, &change.catalog)?,
+            true => acl.revoke(item, grant.cascade, owner, catalog)?,
+            false => acl.grant(item, owner, catalog)?,
         }
     }
     Ok(())
 }
 
 fn warn_of_shortfall(change: &mut CatalogChange, grant: &Grant, object: Securable, is_total: bool) {
-    let amount = if is_total { "no" } else { "not all" };
-    let (sqlstate, done) = match grant.is_revoke {
-        true => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
-        false => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
-    };
     let mut name = format!("\"{}\"", change.catalog.describe(object).1);
     if let Securable::Column(oid, id) = object
         && let Some(relation) = change.catalog.relation_by_oid(oid)
@@ -270,7 +311,17 @@ fn warn_of_shortfall(change: &mut CatalogChange, grant: &Grant, object: Securabl
     {
         name = format!("column \"{column}\" of relation {name}");
     }
-    change.notices_push(sqlstate, format!("{amount} privileges {done} for {name}"), None);
+    change.update.notices.push(shortfall(grant, &name, is_total));
+}
+
+fn shortfall(grant: &Grant, name: &str, is_total: bool) -> CatalogNotice {
+    let amount = if is_total { "no" } else { "not all" };
+    let (sqlstate, done) = match grant.is_revoke {
+        true => (sqlstate::PRIVILEGE_NOT_REVOKED, "could be revoked"),
+        false => (sqlstate::PRIVILEGE_NOT_GRANTED, "were granted"),
+    };
+    let message = format!("{amount} privileges {done} for {name}");
+    CatalogNotice { sqlstate, message, detail: None }
 }
 
 /// What a [`DefaultAcl`] begins with.

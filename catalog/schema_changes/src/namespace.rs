@@ -24,6 +24,7 @@ pub fn create_database(change: &mut CatalogChange, name: &str, owner: Oid) -> Re
         publications: Vec::new(),
         event_triggers: Vec::new(),
         change_log: None,
+        large_objects: catalog::database::LargeObjects::default(),
         results: match change.has_older_nodes {
             true => catalog::FunctionResults::Released,
             false => catalog::FunctionResults::Corrected,

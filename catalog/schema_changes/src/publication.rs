@@ -78,6 +78,7 @@ pub fn change_publication(change: &mut CatalogChange, action: &PublicationChange
                 actions: Action::ALL.into(),
                 via_root: false,
                 has_generated_columns: false,
+                omits_unchanged_values: false,
             };
             add_objects(change, with_options(empty, options)?, objects)?
         }
@@ -391,6 +392,9 @@ fn with_options(mut publication: Publication, options: &[(String, String)]) -> R
                 publication.has_generated_columns = kind == "stored"
             }
             ("publish_generated_columns", _) => return Err(invalid(value)),
+            ("publish_unchanged_values", _) => {
+                publication.omits_unchanged_values = !boolean_option(name, value)?
+            }
             _ => {
                 return Err(SqlError::new(
                     sqlstate::SYNTAX_ERROR,

@@ -25,6 +25,7 @@ pub mod class {
     pub const ATTRDEF: Oid = 2604;
     pub const CAST: Oid = 2605;
     pub const CONSTRAINT: Oid = 2606;
+    pub const LARGE_OBJECT: Oid = 2613;
     pub const NAMESPACE: Oid = 2615;
     pub const OPCLASS: Oid = 2616;
     pub const OPERATOR: Oid = 2617;

@@ -42,7 +42,7 @@ pub struct VirtualColumn {
 }
 
 /// By relation, best first.
-const KEYS: [(&str, &[&str]); 24] = [
+const KEYS: [(&str, &[&str]); 26] = [
     ("columns", &["table_name"]),
     ("key_column_usage", &["table_name"]),
     ("pg_attrdef", &["adrelid"]),
@@ -55,6 +55,8 @@ const KEYS: [(&str, &[&str]); 24] = [
     ("pg_enum", &["enumtypid"]),
     ("pg_index", &["indexrelid", "indrelid"]),
     ("pg_indexes", &["indexname", "tablename"]),
+    ("pg_largeobject", &["loid"]),
+    ("pg_largeobject_metadata", &["oid"]),
     ("pg_inherits", &["inhrelid"]),
     ("pg_partitioned_table", &["partrelid"]),
     ("pg_policy", &["polrelid"]),

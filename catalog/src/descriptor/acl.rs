@@ -97,6 +97,7 @@ impl Privileges {
             SecurableKind::Sequence => "rwU",
             SecurableKind::Function => "X",
             SecurableKind::Type => "U",
+            SecurableKind::LargeObject => "rw",
         })
     }
 
@@ -134,9 +135,10 @@ impl Acl {
             SecurableKind::Function | SecurableKind::Type => {
                 (Privileges::all_on(kind), Privileges::all_on(kind))
             }
-            SecurableKind::Schema | SecurableKind::Table | SecurableKind::Sequence => {
-                (Privileges::empty(), Privileges::all_on(kind))
-            }
+            SecurableKind::Schema
+            | SecurableKind::Table
+            | SecurableKind::Sequence
+            | SecurableKind::LargeObject => (Privileges::empty(), Privileges::all_on(kind)),
         };
         Acl::granted_by(owner, &[(PUBLIC, of_public), (owner, of_owner)])
     }

@@ -33,6 +33,23 @@ pub struct DatabaseDescriptor {
     /// In the order of their names, in which they fire.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub event_triggers: Vec<super::event_trigger::EventTrigger>,
+    #[serde(default, skip_serializing_if = "LargeObjects::is_default")]
+    pub large_objects: LargeObjects,
+}
+
+/// What the catalog knows of a database's [large objects](crate::large_objects).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargeObjects {
+    /// The number in their storage id, if a restore has chosen it.
+    pub storage: Option<u32>,
+    /// Until one gets a comment, `pg_description` need not look for any.
+    pub has_comments: bool,
+}
+
+impl LargeObjects {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Which immutable functions still give the results of release 0.3, on which stored data may depend.

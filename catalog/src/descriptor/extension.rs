@@ -25,11 +25,13 @@ pub struct Extension {
     pub since: Since,
     /// An extension that must be created first.
     pub requires: Option<&'static str>,
+    /// A domain over `oid` that is created with it, in its schema.
+    pub oid_domain: Option<&'static str>,
     types: &'static [&'static str],
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 19] = [
+pub static EXTENSIONS: [Extension; 20] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -167,6 +169,15 @@ pub static EXTENSIONS: [Extension; 19] = [
             "subarray",
             "uniq",
         ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "lo",
+        version: "1.1",
+        comment: "Large Object maintenance",
+        since: Since(9),
+        oid_domain: Some("lo"),
+        functions: &["lo_manage", "lo_oid"],
         ..Extension::PLAIN
     },
     Extension {
@@ -309,6 +320,7 @@ impl Extension {
         preinstalled: None,
         since: Since::ALWAYS,
         requires: None,
+        oid_domain: None,
         types: &[],
         functions: &[],
     };

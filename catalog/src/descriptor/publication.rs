@@ -20,6 +20,9 @@ pub struct Publication {
     pub via_root: bool,
     /// Without a column list, stored generated columns are sent too.
     pub has_generated_columns: bool,
+    /// An update need not send the large values that it leaves alone. From format 9.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_unchanged_values: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

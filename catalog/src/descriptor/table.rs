@@ -166,8 +166,11 @@ pub struct IndexDescriptor {
     /// UNIQUE NULLS NOT DISTINCT.
     pub nulls_not_distinct: bool,
     pub columns: Vec<IndexColumn>,
-    /// INCLUDE columns: part of the definition, not yet stored in entries.
+    /// INCLUDE columns.
     pub include: Vec<ColumnId>,
+    /// Its entries have their values. An index that was built before format 9 lacks them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stores_include: bool,
     /// WHERE of a partial index, SQL text.
     pub predicate: Option<BoundSql>,
     /// The access method asked for. `kind` says what is stored.
@@ -444,6 +447,14 @@ impl TableDescriptor {
         let mut expressions = self.first_expression()..;
         let ordinal = |key: &IndexColumn| self.ordinal(key.column).or_else(|| expressions.next());
         index.columns.iter().filter_map(ordinal).collect()
+    }
+
+    /// Of the INCLUDE columns whose values the entries of `index` have.
+    pub fn included_ordinals(&self, index: &IndexDescriptor) -> Vec<usize> {
+        match index.stores_include && index.id != ROWS_INDEX {
+            true => self.ordinals(index.include.iter().copied()),
+            false => Vec::new(),
+        }
     }
 
     /// The ordinal after that of the hidden row id.

@@ -18,6 +18,11 @@ impl Catalog {
         self.extensions_of(database).find(|extension| extension.name == name)
     }
 
+    /// The OID of its [`Extension::oid_domain`].
+    pub fn extension_domain(&self, extension: &ExtensionDescriptor) -> Option<Oid> {
+        self.type_in(extension.schema, Extension::named(&extension.name)?.oid_domain?)
+    }
+
     /// The schema in which an extension of this database provides the function.
     pub fn extension_schema_of(&self, database: Oid, function: &str) -> Option<Oid> {
         Some(self.extension_named(database, Extension::with_function(function)?.name)?.schema)

@@ -92,7 +92,7 @@ pub use context::{
 pub use describe::{describe_object, identify_object};
 pub use dispatch::rows;
 pub use feeds::{shows_slots, shows_subscriptions};
-pub use privileges::object_acl;
+pub use privileges::{array as acl_array, object_acl};
 pub use publications::column_numbers;
 pub use routines::LANGUAGES;
 pub use row::HIDDEN_TEXT;

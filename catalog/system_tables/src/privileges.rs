@@ -58,7 +58,8 @@ pub fn object_acl(
     acl_column(object, catalog)
 }
 
-fn array(acl: &Acl, catalog: &Catalog) -> Datum {
+/// An ACL as the catalogs show it.
+pub fn array(acl: &Acl, catalog: &Catalog) -> Datum {
     Datum::array(SqlType::Text, acl.texts(catalog).into_iter().map(Datum::from).collect())
 }
 
@@ -88,6 +89,7 @@ fn pg_default_acl(
             SecurableKind::Sequence => b'S',
             SecurableKind::Function => b'f',
             SecurableKind::Type => b'T',
+            SecurableKind::LargeObject => b'L',
             SecurableKind::Schema => b'n',
             SecurableKind::Database => b'd',
         };

@@ -51,7 +51,12 @@ listed_enum! {
 /// Members of one partition of a vector index.
 VectorPartitionMembers,
 /// Rows that one transaction moves from the queue of a vector index into its tree.
-VectorBatchRows,
+        VectorBatchRows,
+        /// Bytes of a value that stays in its row.
+        InlineValueBytes,
+        /// Bytes in one chunk of a value outside its row.
+        ValueChunkBytes,
+
     }
 }
 
@@ -94,6 +99,15 @@ impl Limit {
             Self::SegmentRows => 4,
             Self::VectorPartitionMembers => 4,
             Self::VectorBatchRows => 7,
+            Self::InlineValueBytes => 12,
+            Self::ValueChunkBytes => 32,
         }
     }
+}
+
+/// Shrinks the limits that `SHANGHAI_TEST_SHRINK` names, with commas between them. Without debug assertions it has no effect.
+pub fn shrink_for_test() {
+    let names = std::env::var("SHANGHAI_TEST_SHRINK").unwrap_or_default();
+    let is_named = |limit: &&Limit| names.split(',').any(|name| name == format!("{limit:?}"));
+    Limit::ALL.iter().filter(is_named).for_each(|limit| limit.shrink());
 }

@@ -41,6 +41,8 @@ listed_enum! {
         LeasesNeverLapse,
         /// A nearly full disk refuses what a deletion adds to a change log or to the queue of a vector index.
         DeletesNeedRoom,
+        /// An update does not delete the chunks of the large values that it replaces.
+        ReplacedValuesStay,
         /// A node numbers two hints alike (rule 19).
         DotsAreReused,
         /// The transaction that drains a hint does not say so (rule 19).

@@ -45,6 +45,8 @@ pub enum Feature {
     Counters,
     /// Requests for a split that name the generation of the range.
     FencedSplits,
+    /// Values outside their rows, and large objects.
+    LargeValues,
 }
 
 impl Feature {
@@ -59,6 +61,7 @@ impl Feature {
             | Self::ExtendedChangeLogs
             | Self::Counters
             | Self::FencedSplits
+            | Self::LargeValues
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -74,6 +77,7 @@ impl fmt::Display for Feature {
             Self::ExtendedChangeLogs => "extended change logs",
             Self::FencedSplits => "splits of one generation",
             Self::Counters => "ordered sequences",
+            Self::LargeValues => "large values and large objects",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",

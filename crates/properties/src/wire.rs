@@ -84,7 +84,14 @@ fn encode(message: &Message<'_>) -> Option<Vec<u8>> {
             vec![string(portal), rows_max.to_be_bytes().into()]
         }
         Message::Flush | Message::Sync | Message::CopyDone | Message::Terminate => Vec::new(),
-        Message::CopyData | Message::FunctionCall | Message::Password => return None,
+        Message::FunctionCall { function, arguments } => vec![
+            function.to_be_bytes().into(),
+            formats(arguments.parameter_formats),
+            count(arguments.parameter_count()),
+            arguments.parameters().flat_map(value).collect(),
+            arguments.result_formats.as_bytes().into(),
+        ],
+        Message::CopyData | Message::Password => return None,
     };
     Some(parts.concat())
 }

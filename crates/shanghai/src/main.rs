@@ -132,6 +132,7 @@ fn start(options: config::Options) -> anyhow::Result<()> {
     let log_filter =
         admin::logging::start(&config.log_filter(), format).map_err(anyhow::Error::msg)?;
     broken_rules::exit_when_one_breaks();
+    core_domain::limits::shrink_for_test();
     let mut workers = tokio::runtime::Builder::new_multi_thread();
     let runtime = node::Runtime::new(&mut workers, core_domain::Randomness::System)?;
     watch_sockets(runtime.handle().clone())?;

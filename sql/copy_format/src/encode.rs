@@ -82,24 +82,58 @@ impl Encoder {
                 out.extend_from_slice(self.options.null.as_bytes());
                 continue;
             }
-            text.clear();
             let ty = &self.types[i].ty;
-            datum::text::try_format::<SqlError>(
-                &datum::reg::with_names(value, ty, &*self.object_name),
-                ty,
-                &self.context,
-                &mut text,
-                &mut |_| Ok(()),
-            )?;
-            if out.len() - start + text.len() > ROW_BYTES_MAX {
+            let (length, hex) = match value {
+                Datum::Bytea(bytes) if self.takes_plain_hex(i) => {
+                    (3 + 2 * bytes.len(), Some(bytes))
+                }
+                Datum::Text(own) if matches!(ty, SqlType::Text | SqlType::Varchar) => {
+                    (own.len(), None)
+                }
+                _ => {
+                    text.clear();
+                    datum::text::try_format::<SqlError>(
+                        &datum::reg::with_names(value, ty, &*self.object_name),
+                        ty,
+                        &self.context,
+                        &mut text,
+                        &mut |_| Ok(()),
+                    )?;
+                    (text.len(), None)
+                }
+            };
+            if out.len() - start + length > ROW_BYTES_MAX {
                 return Err(SqlError::new("54000", "a row of COPY output can have at most 1 GiB"));
             }
-            metering::reserve(2 * text.len());
-            self.field(i, &text, false, out);
+            metering::reserve(if hex.is_some() { length } else { 2 * length });
+            datum::reserve_output(out, length);
+            match (hex, value) {
+                (Some(bytes), _) => {
+                    self.field(i, "\\x", false, out);
+                    datum::hex::append_hex(bytes, out);
+                }
+                (None, Datum::Text(own)) if matches!(ty, SqlType::Text | SqlType::Varchar) => {
+                    self.field(i, own, false, out)
+                }
+                (None, _) => self.field(i, &text, false, out),
+            }
         }
         out.push(b'\n');
-        self.text = text;
+        if text.capacity() < crate::LONG_BYTES {
+            self.text = text;
+        }
         self.convert(out, start, None)
+    }
+
+    /// Whether a `bytea` in `column` is hexadecimal digits that need neither escapes nor quotes.
+    fn takes_plain_hex(&self, column: usize) -> bool {
+        let CopyOptions { delimiter, quote, ref null, ref force_quote, .. } = self.options;
+        let is_foreign = |byte: u8| !byte.is_ascii_alphanumeric() && byte != b'\\';
+        datum::text::is_hex(&self.types[column].ty, &self.context)
+            && is_foreign(delimiter)
+            && is_foreign(quote)
+            && force_quote.is_none()
+            && !null.starts_with("\\x")
     }
 
     pub fn trailer(&self, out: &mut Vec<u8>) {
@@ -117,6 +151,8 @@ impl Encoder {
                 out.extend_from_slice(&(-1i32).to_be_bytes());
                 continue;
             }
+            metering::reserve(value.size_bytes());
+            datum::reserve_output(out, value.size_bytes());
             let at = out.len();
             out.extend_from_slice(&[0; 4]);
             let short =
@@ -152,7 +188,13 @@ impl Encoder {
     }
 
     fn text_field(&self, text: &str, out: &mut Vec<u8>) {
-        for &byte in text.as_bytes() {
+        let (mut rest, delimiter) = (text.as_bytes(), self.options.delimiter);
+        loop {
+            let is_special = |byte: &u8| matches!(byte, 8..=13 | b'\\') || *byte == delimiter;
+            let plain = rest.iter().position(is_special).unwrap_or(rest.len());
+            out.extend_from_slice(&rest[..plain]);
+            let Some((&byte, after)) = rest[plain..].split_first() else { return };
+            rest = after;
             let escaped = match byte {
                 8 => b'b',
                 12 => b'f',
@@ -160,12 +202,7 @@ impl Encoder {
                 b'\r' => b'r',
                 b'\t' => b't',
                 11 => b'v',
-                b'\\' => b'\\',
-                _ if byte == self.options.delimiter => byte,
-                _ => {
-                    out.push(byte);
-                    continue;
-                }
+                other => other,
             };
             out.extend_from_slice(&[b'\\', escaped]);
         }

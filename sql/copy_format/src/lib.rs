@@ -27,7 +27,9 @@ pub use record::{Records, excerpt};
 use sql_error::{SqlError, sqlstate};
 
 /// The longest line or binary tuple.
-const RECORD_BYTES_MAX: usize = 256 << 20;
+const RECORD_BYTES_MAX: usize = 0x3fff_ffff;
+/// From this size on, the buffers of a record are not copied, and are freed after it.
+const LONG_BYTES: usize = 1 << 20;
 
 fn bad(message: impl Into<String>) -> SqlError {
     SqlError::new(sqlstate::BAD_COPY_FILE_FORMAT, message)

@@ -13,7 +13,9 @@
 
 use crate::fields::Line;
 use crate::lines::Lines;
-use crate::{CopyFormat, CopyHeader, CopyOptions, OnError, RECORD_BYTES_MAX, bad, binary};
+use crate::{
+    CopyFormat, CopyHeader, CopyOptions, LONG_BYTES, OnError, RECORD_BYTES_MAX, bad, binary,
+};
 use datum::{Encoding, Result};
 use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
@@ -28,7 +30,7 @@ pub struct Records {
     buffer: Vec<u8>,
     /// The beginning of a character that the last chunk ended with.
     incomplete: Vec<u8>,
-    /// Why the input after `buffer` cannot be converted. It is reported when reading gets there.
+    /// Why the input after `buffer` cannot be converted or held. It is reported when reading gets there.
     unconvertible: Option<SqlError>,
     /// Where the next record begins in `buffer`.
     at: usize,
@@ -78,7 +80,8 @@ impl Records {
     }
 
     /// Adds input. The current record is gone afterwards.
-    pub fn push(&mut self, chunk: &[u8]) {
+    pub fn push(&mut self, owned: impl AsRef<[u8]> + Into<Vec<u8>>) {
+        let chunk = owned.as_ref();
         self.buffer.drain(..self.at);
         (self.at, self.raw) = (0, 0..0);
         if self.data_ended && self.buffer.is_empty() {
@@ -89,7 +92,19 @@ impl Records {
             return;
         }
         let encoding = self.encoding();
-        if !encoding.needs_conversion() || self.options.format == CopyFormat::Binary {
+        let is_verbatim = !encoding.needs_conversion() || self.options.format == CopyFormat::Binary;
+        if is_verbatim && self.buffer.is_empty() && chunk.len() >= LONG_BYTES {
+            self.buffer = owned.into();
+            return;
+        }
+        let length = self.buffer.len() + chunk.len();
+        if length > self.buffer.capacity().max(LONG_BYTES)
+            && let Err(error) = metering::bounded(length.max(2 * self.buffer.capacity()), || Ok(()))
+        {
+            self.unconvertible = Some(error);
+            return;
+        }
+        if is_verbatim {
             return self.buffer.extend_from_slice(chunk);
         }
         let input = [&std::mem::take(&mut self.incomplete), chunk].concat();
@@ -245,18 +260,48 @@ impl Records {
         Ok(true)
     }
 
+    /// Whether the current record is long, and takes most of the buffer.
+    fn fills_buffer(&self) -> bool {
+        self.raw.len() >= LONG_BYTES.max(self.buffer.len() / 2)
+    }
+
+    /// Of a long line, only the beginning stays in the buffer, for errors.
+    fn move_line_to_scratch(&mut self) {
+        if !self.fills_buffer() {
+            self.scratch.clear();
+            return self.scratch.extend_from_slice(&self.buffer[self.raw.clone()]);
+        }
+        let line = &self.buffer[self.raw.clone()];
+        let is_boundary = |at: &usize| line[*at] & 0xc0 != 0x80;
+        let kept = (2 * EXCERPT_BYTES_MAX..line.len()).find(is_boundary).unwrap_or(0);
+        let rest = [&line[..kept], &self.buffer[self.at..]].concat();
+        self.scratch = std::mem::replace(&mut self.buffer, rest);
+        self.scratch.truncate(self.raw.end);
+        self.scratch.drain(..self.raw.start);
+        (self.raw, self.at) = (0..kept, kept);
+    }
+
+    /// Frees the memory of the current record if that is long. Its fields must not be read afterwards.
+    pub fn release(&mut self) {
+        if self.scratch.capacity() >= LONG_BYTES {
+            self.scratch = Vec::new();
+        }
+        if self.fills_buffer() {
+            self.buffer = self.buffer.split_off(self.at);
+            (self.raw, self.at) = (0..0, 0);
+        }
+    }
+
     fn split(&mut self) -> Result<()> {
         self.fields.clear();
         self.defaults.clear();
-        self.scratch.clear();
-        let line = Line { text: &self.buffer[self.raw.clone()], options: &self.options };
+        self.move_line_to_scratch();
+        let line = Line { text: &mut self.scratch, options: &self.options };
         match self.options.format {
             _ if self.names.is_empty() && line.text.is_empty() => {}
-            CopyFormat::Csv => {
-                line.split_csv(&mut self.scratch, &mut self.fields, &mut self.defaults);
-            }
+            CopyFormat::Csv => line.split_csv(&mut self.fields, &mut self.defaults),
             CopyFormat::Text | CopyFormat::Binary => {
-                line.split_text(&mut self.scratch, &mut self.fields, &mut self.defaults)?;
+                line.split_text(&mut self.fields, &mut self.defaults)?;
             }
         }
         Ok(())
@@ -324,7 +369,7 @@ impl Records {
             self.header_pending = false;
         }
         // Data without its trailer is complete if it ends between tuples.
-        if self.at == self.buffer.len() {
+        if self.at == self.buffer.len() && self.unconvertible.is_none() {
             return Ok(false);
         }
         self.begin_record();
@@ -342,14 +387,14 @@ impl Records {
                 Ok(true)
             }
             None if self.input_ended => Err(bad("unexpected EOF in COPY data")),
-            None => Ok(false),
+            None => self.unconvertible.clone().map_or(Ok(false), Err),
         }
     }
 }
 
 /// The beginning of a line or a value, as an error's context shows it.
 pub fn excerpt(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(2 * EXCERPT_BYTES_MAX)]);
     match text.len() > EXCERPT_BYTES_MAX {
         true => format!("{}...", &text[..text.floor_char_boundary(EXCERPT_BYTES_MAX)]),
         false => text.into_owned(),

@@ -52,6 +52,7 @@ const DEPTH_MAX: usize = 200;
 pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
     metering::reserve(datum.flat_bytes());
     match datum {
+        Datum::External(value) => value.unfetched(),
         Datum::Null => {}
         Datum::Bool(v) => out.push(u8::from(*v)),
         Datum::Int2(v) => out.extend_from_slice(&v.to_be_bytes()),

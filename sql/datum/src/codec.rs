@@ -32,6 +32,7 @@ use crate::{
 };
 use num_bigint::BigInt;
 use sql_error::SqlError;
+use std::borrow::Cow;
 use std::sync::Arc;
 
 pub use crate::inline_type::{read_type, write_type};
@@ -115,6 +116,7 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
             v.items.iter().for_each(|item| push_item(item, out));
         }
         Datum::Enum(v) => out.extend_from_slice(&v.label().key),
+        Datum::External(v) => v.unfetched(),
         Datum::Record(v) if v.of.is_some() => {
             out.extend_from_slice(&COMPOSITE_MARK);
             v.fields.iter().for_each(|field| push_item(field, out));
@@ -130,6 +132,44 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
                 out.extend_from_slice(name.as_bytes());
             }
         }
+    }
+}
+
+/// The payload of a value, which is not copied if it is a text or a bytea.
+///
+/// # Errors
+/// 53200.
+pub fn payload(datum: &Datum) -> Result<Cow<'_, [u8]>> {
+    if let Some(bytes) = datum.as_str().map(str::as_bytes).or(datum.as_bytes()) {
+        return Ok(bytes.into());
+    }
+    metering::bounded(0, || {
+        let mut bytes = Vec::new();
+        write_datum(datum, &mut bytes);
+        Ok(bytes.into())
+    })
+}
+
+/// As [`read_datum`]. A text or a bytea keeps `payload` instead of a copy.
+///
+/// # Errors
+/// XX001 if it is damaged; 53200.
+pub fn read_shared(ty: &SqlType, payload: Arc<[u8]>) -> Result<Datum> {
+    let variant = match ty {
+        SqlType::Bytea => return Ok(Datum::Bytea(payload)),
+        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Xml => {
+            Some(Datum::Text as fn(_) -> _)
+        }
+        SqlType::Json => Some(Datum::Json as fn(_) -> _),
+        _ => None,
+    };
+    match variant.filter(|_| std::str::from_utf8(&payload).is_ok()) {
+        #[allow(unsafe_code)]
+        // SAFETY: the bytes are UTF-8, and `str` has the layout of `[u8]`.
+        Some(variant) => {
+            Ok(variant(unsafe { Arc::from_raw(Arc::into_raw(payload) as *const str) }))
+        }
+        None => metering::bounded(metering::ALLOWANCE * payload.len(), || read_datum(ty, &payload)),
     }
 }
 

@@ -152,6 +152,7 @@ fn tag(datum: &Datum) -> u8 {
         Datum::Cube(_) => 34,
         Datum::Lsn(_) => 35,
         Datum::Vector(_) => 36,
+        Datum::External(value) => value.unfetched(),
     }
 }
 
@@ -216,6 +217,7 @@ impl Hash for Datum {
             Datum::Array(v) => (&v.items, &v.dims).hash(state),
             Datum::Record(v) => v.fields.hash(state),
             Datum::Enum(v) => v.label().key.hash(state),
+            Datum::External(v) => v.unfetched(),
         }
     }
 }

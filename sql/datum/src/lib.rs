@@ -17,6 +17,7 @@
 //! memcmp, codec, binary, text    the forms above
 //! collation, compare, typmod     order, equality and type modifiers
 //! value                          Datum, and the values that hold others: arrays, records, ranges
+//! external                       a value that is stored outside its row
 //! datetime, bit_string           operations whose messages name a type
 //! types                          SqlType and ColumnType, including the types that the catalog defines
 //! numeric, jsonb, figure, ...    one representation each; they know neither Datum nor SqlType
@@ -45,9 +46,10 @@ mod context;
 mod cube;
 pub mod datetime;
 mod encoding;
+pub mod external;
 pub mod figure;
 pub mod float;
-mod hex;
+pub mod hex;
 mod hstore;
 mod inline_type;
 mod input;
@@ -112,3 +114,12 @@ pub use value::{
 };
 pub use vector::{Vector, VectorType};
 pub use zone::{TimeZone, ZoneInstant};
+
+/// Makes room for a value of `bytes` in an output buffer. A long one gets some more, so that what follows does not double the buffer.
+#[inline]
+pub fn reserve_output(out: &mut Vec<u8>, bytes: usize) {
+    const LONG_BYTES: usize = 1 << 20;
+    if bytes >= LONG_BYTES {
+        out.reserve(bytes + LONG_BYTES);
+    }
+}

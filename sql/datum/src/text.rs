@@ -79,7 +79,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => one_byte(input),
         SqlType::Tid => tid::parse(input, ctx)?,
-        SqlType::Bytea => Datum::Bytea(parse_bytea(input)?.into()),
+        SqlType::Bytea => Datum::Bytea(parse_bytea(input)?),
         SqlType::Date => Datum::Date(datetime::parse_date(input, ctx)?),
         SqlType::Time => Datum::Time(datetime::parse_time(input, ctx)?),
         SqlType::Timetz => {
@@ -168,6 +168,7 @@ fn parse_search_name(ty: &SqlType, input: &str) -> Result<u32> {
 pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) {
     metering::reserve(datum.flat_bytes());
     match datum {
+        Datum::External(value) => value.unfetched(),
         Datum::Null => {}
         Datum::Bool(v) => out.push(if *v { 't' } else { 'f' }),
         Datum::Int2(v) => push_int(i64::from(*v), out),
@@ -345,11 +346,16 @@ pub fn cut_name(name: &str) -> &str {
     &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
 }
 
-fn parse_bytea(input: &str) -> Result<Vec<u8>> {
+fn parse_bytea(input: &str) -> Result<Arc<[u8]>> {
     match input.strip_prefix("\\x") {
-        Some(hex) => parse_hex(hex),
-        None => parse_bytea_escape(input),
+        Some(hex) => crate::hex::decode(hex).map_or_else(|| parse_hex(hex).map(Arc::from), Ok),
+        None => parse_bytea_escape(input).map(Arc::from),
     }
+}
+
+/// Whether the text of a [`Datum::Bytea`] of type `ty` is `\x` and its hexadecimal digits.
+pub fn is_hex(ty: &SqlType, ctx: &TypeContext) -> bool {
+    matches!((ty, ctx.bytea_output), (SqlType::Bytea, ByteaOutput::Hex))
 }
 
 /// Hexadecimal pairs, with blanks between them: also `decode(…, 'hex')`.

@@ -9,6 +9,7 @@ pub use enums::EnumValue;
 pub use multirange::{Multirange, RangeSet};
 pub use range::{Cut, Range};
 
+use crate::external::External;
 use crate::types::defined::DefinedType;
 use crate::vector::Vector;
 use crate::{
@@ -76,6 +77,8 @@ pub enum Datum {
     Array(Arc<ArrayValue>),
     Record(Arc<RecordValue>),
     Enum(EnumValue),
+    /// A value of any type that has not been fetched. Only the executor has these.
+    External(Arc<External>),
 }
 
 crate::thread_safe!(Datum);
@@ -184,6 +187,11 @@ impl Datum {
         matches!(self, Datum::Null)
     }
 
+    #[inline]
+    pub fn is_external(&self) -> bool {
+        matches!(self, Datum::External(_))
+    }
+
     pub fn as_bool(&self) -> Option<bool> {
         match self {
             Datum::Bool(b) => Some(*b),
@@ -290,6 +298,7 @@ impl Datum {
             Datum::Array(a) => SqlType::array_of(a.element.clone()),
             Datum::Record(r) => r.of.clone().map_or(SqlType::Record, SqlType::Defined),
             Datum::Enum(value) => value.ty(),
+            Datum::External(value) => value.ty.clone(),
         }
     }
 
@@ -324,6 +333,7 @@ impl Datum {
             }
             Datum::Figure(figure) => 56 + size_of_val(figure.vertices()),
             Datum::Vector(vector) => vector.size_bytes(),
+            Datum::External(value) => value.size_bytes(),
             Datum::Cube(cube) => 40 + size_of_val(cube.extents()),
             Datum::Array(a) => 64 + a.items.iter().map(Datum::size_bytes).sum::<usize>(),
             Datum::Record(r) => 48 + r.fields.iter().map(Datum::size_bytes).sum::<usize>(),
@@ -347,6 +357,12 @@ datum_from! {
     bool => Bool, i16 => Int2, i32 => Int4, i64 => Int8, f32 => Float4, f64 => Float8,
     Numeric => Numeric, Interval => Interval, u32 => Oid, Arc<str> => Text, Inet => Inet,
     TsVector => Tsvector, Lsn => Lsn,
+}
+
+impl From<External> for Datum {
+    fn from(value: External) -> Datum {
+        Datum::External(Arc::new(value))
+    }
 }
 
 impl From<BitString> for Datum {

@@ -17,7 +17,7 @@ use crate::vector_index;
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
-use expr::{EvalContext, Expr};
+use expr::{EvalContext, Expr, Needs};
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
 use sql_base::Row;
@@ -45,6 +45,12 @@ pub struct Found {
     pub row: Row,
     /// The key is another row's by now, or one of its unique values is.
     is_displaced: bool,
+}
+
+impl AsMut<[Datum]> for Found {
+    fn as_mut(&mut self) -> &mut [Datum] {
+        &mut self.row
+    }
 }
 
 impl Found {
@@ -90,6 +96,8 @@ pub struct Cursor {
     fetched_bytes: Option<usize>,
     /// What is left of an OFFSET.
     to_skip: usize,
+    /// The rest of a page, whose large values have not fitted into the last batch.
+    unread: Option<Box<Hits>>,
 }
 
 /// In the order of reading.
@@ -219,6 +227,7 @@ impl Cursor {
             uncounted_scans: 1,
             fetched_bytes: None,
             to_skip: 0,
+            unread: None,
         }
     }
 
@@ -279,7 +288,7 @@ impl Cursor {
         self.to_skip = rows;
     }
 
-    /// Tests the filter that was pushed down. An index entry always passes.
+    /// Tests the filter that was pushed down. An index entry always passes, and so does an external value.
     #[inline]
     pub fn passes(&self, hit: &Hit<'_>) -> SqlResult<bool> {
         let damaged = || {
@@ -372,6 +381,12 @@ impl Cursor {
         Ok(self.asked[..after].last().is_some_and(|span| span.contains(&entry)))
     }
 
+    /// What [`admits`](Self::admits) reads of a row.
+    pub(crate) fn needs_to_admit(&self) -> Needs {
+        let columns = self.index.into_iter().flat_map(|at| self.code.indexes[at].columns());
+        Needs::columns(columns).and(self.recheck.iter().map(|recheck| &recheck.condition))
+    }
+
     /// Whether a unique value may stand for two of its rows.
     pub(crate) fn may_meet_displaced(&self, ctx: &ExecContext) -> bool {
         match &self.source {
@@ -395,6 +410,7 @@ impl Cursor {
 
     pub(crate) fn is_at_end(&self) -> bool {
         match &self.source {
+            _ if self.unread.is_some() => false,
             Source::Points(keys) => keys.is_empty(),
             Source::Spans(spans) => spans.is_empty(),
             Source::Branches(_) => false,
@@ -412,9 +428,22 @@ impl Cursor {
         wanted: &[usize],
         rows_hint: usize,
     ) -> SqlResult<Option<Vec<Found>>> {
+        self.next_for(ctx, wanted, rows_hint, || Needs::columns(wanted.iter().copied())).await
+    }
+
+    /// The same, but of the large values only those are fetched that the caller `needs`.
+    pub(crate) async fn next_for(
+        &mut self,
+        ctx: &ExecContext,
+        wanted: &[usize],
+        rows_hint: usize,
+        needs: impl FnOnce() -> Needs,
+    ) -> SqlResult<Option<Vec<Found>>> {
         let Some(mut hits) = self.hits(ctx, rows_hint.min(PAGE_ROWS)).await? else {
             return Ok(None);
         };
+        hits.prepare(&self.code, self.filter.as_deref(), ctx.values_at(self.read_at), needs)
+            .await?;
         let mut found = Vec::with_capacity(hits.left());
         while let Some(hit) = hits.take(&self.code)? {
             if self.passes(&hit)? {
@@ -423,12 +452,22 @@ impl Cursor {
                 found.push(Found { key: hit.row_key()?, row, is_displaced: hit.is_displaced });
             }
         }
+        self.unread(hits);
         self.report(ctx);
         Ok(Some(found))
     }
 
+    /// Makes the rest of `hits` the next page.
+    #[inline]
+    pub(crate) fn unread(&mut self, hits: Hits) {
+        self.unread = (hits.left() > 0).then(|| Box::new(hits));
+    }
+
     /// The next page of about `rows_max` rows at most, undecoded; `None` at the end. Pages may be empty.
     pub async fn hits(&mut self, ctx: &ExecContext, rows_max: usize) -> SqlResult<Option<Hits>> {
+        if let Some(hits) = self.unread.take() {
+            return Ok(Some(*hits));
+        }
         let remote_calls = || {
             ctx.profile
                 .as_ref()
@@ -473,7 +512,7 @@ impl Cursor {
             Source::Nearest(_) => Box::pin(self.nearest(ctx, rows_max)).await?,
         };
         if let Some(recheck) = self.recheck.as_ref().filter(|recheck| recheck.is_needed) {
-            hits = recheck.apply(hits, &self.code, &ctx.eval())?;
+            hits = Box::pin(recheck.apply(hits, &self.code, ctx.values_at(self.read_at))).await?;
         }
         self.counts.remote += remote_calls();
         self.count_usage(hits.left() as u64 + self.counts.removed - removed_before);
@@ -685,7 +724,10 @@ impl Cursor {
         for (entry, value) in entries.unpack() {
             let key = index.keys.row_key(&entry, &value)?;
             let Some(stored) = ctx.txn.get(&key, self.read_at).await? else { continue };
-            let row = self.code.decode_all(&stored)?;
+            let mut row = self.code.decode_all(&stored)?;
+            ctx.values_at(self.read_at)
+                .fetch_row(&mut row, || Needs::columns(index.columns()))
+                .await?;
             if index.entry(&row, &key, &ctx.eval())?.is_some_and(|own| own.key == entry) {
                 rows.push((key, stored));
             }

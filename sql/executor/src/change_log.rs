@@ -75,6 +75,8 @@ pub struct TableLog {
     routes: Vec<u8>,
     /// The ordinals by which consumers find a row. `None`: they get all of every old row.
     pub identity: Option<Vec<usize>>,
+    /// No consumer gets the large values that an update leaves alone, so its new row may have their pointers.
+    pub omits_unchanged_values: bool,
 }
 
 impl Record {
@@ -146,7 +148,17 @@ impl TableLog {
             Record::Routes { table: table.oid, routes: LoggedRoute::all_of(table, catalog) }
                 .encode()?;
         let identity = identity_of(table, catalog);
-        Ok(Some(Box::new(Self { log, table: table.oid, action, routes, identity })))
+        // A filter may turn an update into an insertion, which needs all values.
+        let omits_unchanged_values = publishing::routes(catalog, table)
+            .all(|route| route.publication.omits_unchanged_values && route.filter().is_none());
+        Ok(Some(Box::new(Self {
+            log,
+            table: table.oid,
+            action,
+            routes,
+            identity,
+            omits_unchanged_values,
+        })))
     }
 
     /// What it may append besides the rows.

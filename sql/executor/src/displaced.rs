@@ -73,9 +73,12 @@ impl Displaced {
     /// That one is damaged.
     pub fn has_row(&self, code: &TableCode, key: &Key, row: &[Datum]) -> SqlResult<bool> {
         let Some(old) = self.rows.lock().get(key).cloned() else { return Ok(false) };
-        // Encoded anew, since it may have been stored with other columns.
-        let old = code.encoder.encode(&code.decode_all(&old.value)?);
-        Ok(old == code.encoder.encode(&row[..code.width()]))
+        let old = code.decode_all(&old.value)?;
+        // An external value is not fetched for this. Two rows that differ only there count as one.
+        let is_same = |(old, own): (&Datum, &Datum)| {
+            old.is_external() && !own.is_null() || expr::is_identical(old, own)
+        };
+        Ok(old.iter().zip(row).all(is_same))
     }
 
     pub fn touches(&self, span: &Span) -> bool {

@@ -19,6 +19,7 @@
 //!   calls, projection  expressions on a row, with and without calls of routines
 //!   distribution       whether a plan might run on other nodes
 //!   change_log         the records of published tables
+//!   large_objects      their functions, owners and listings
 //!   row_locks          errors and clean-up of row locks
 //!   partitions         the partitions that a statement needs
 //!   access             the rows of a table, by keys and spans of an index
@@ -33,6 +34,7 @@
 //!   profile            counters for EXPLAIN ANALYZE
 //! Tables
 //!   hits, stored_row   rows before they are decoded
+//!   large_values       fetches the values that are stored outside their rows
 //!   stored_filter      conditions that are tested on them, here or at the range
 //!   table_code         a table's codecs and compiled constraints
 //!   vector_queue       the changed rows of a vector index
@@ -62,6 +64,8 @@ pub mod hits;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod inverted;
+pub mod large_objects;
+pub mod large_values;
 pub mod nested;
 pub mod number_blocks;
 pub mod oltp;

@@ -17,6 +17,7 @@ use crate::table_code::TableCode;
 use catalog::TableDescriptor;
 use catalog::rows::Lineage;
 use core_domain::{IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Unlock, Value};
+use datum::Datum;
 use plan::RowLock;
 use sql_error::{SqlError, SqlResult};
 use std::slice::from_ref;
@@ -214,5 +215,10 @@ fn newer_value<'l>(ctx: &ExecContext, locked: &'l LockedValue) -> Option<&'l Val
 fn has_same_keys(code: &TableCode, a: &[u8], b: &[u8]) -> SqlResult<bool> {
     // What provisional writes have changed, only the values tell.
     let keys = code.table.key_ordinals();
-    Ok(Lineage::of(a)? == Lineage::of(b)? && code.decode(a, &keys)? == code.decode(b, &keys)?)
+    let is_same = |(a, b): (&Datum, &Datum)| match a.is_external() || b.is_external() {
+        true => expr::is_identical(a, b),
+        false => a == b,
+    };
+    Ok(Lineage::of(a)? == Lineage::of(b)?
+        && code.decode(a, &keys)?.iter().zip(&code.decode(b, &keys)?).all(is_same))
 }

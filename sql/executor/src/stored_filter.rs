@@ -138,7 +138,7 @@ impl StoredFilter {
         self.tests.is_empty()
     }
 
-    /// `None` if the row is damaged.
+    /// `None` if the row is damaged. An external value passes every comparison, so its reader must test the whole condition.
     #[inline]
     pub fn holds(&self, row: &RowView<'_>) -> Option<bool> {
         all_hold(&self.tests, row)
@@ -177,9 +177,12 @@ fn all_hold(tests: &[Test], row: &RowView<'_>) -> Option<bool> {
 
 impl Test {
     fn holds(&self, row: &RowView<'_>) -> Option<bool> {
+        if row.has_externals() && self.compared_slots().iter().any(|slot| row.is_external(*slot)) {
+            return Some(true);
+        }
         // Tests are made only for columns that older rows read as NULL.
         let payload = |slot: &usize| match row.slot(*slot).ok()? {
-            Slot::Payload(bytes) => Some(Some(bytes)),
+            Slot::Payload(bytes) | Slot::External(bytes) => Some(Some(bytes)),
             Slot::Null | Slot::Absent => Some(None),
         };
         match self {
@@ -200,6 +203,17 @@ impl Test {
             | Self::Like { slot, .. } => {
                 payload(slot)?.map_or(Some(false), |own| self.holds_for(own))
             }
+        }
+    }
+
+    fn compared_slots(&self) -> &[usize] {
+        match self {
+            Self::All(_) | Self::Any(_) | Self::Null { .. } => &[],
+            Self::Columns { slots, .. } => slots,
+            Self::Between { slot, .. }
+            | Self::Compare { slot, .. }
+            | Self::In { slot, .. }
+            | Self::Like { slot, .. } => std::slice::from_ref(slot),
         }
     }
 

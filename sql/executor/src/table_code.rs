@@ -13,12 +13,13 @@ pub use vector::VectorCode;
 use crate::usage::{Counters, Usage};
 use bindings::Bindings;
 use catalog::keys::{IndexEntry, IndexKeys, RowKeys};
-use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
+use catalog::rows::{RowEncoder, RowView, Slot, decode_missing, read_pointer};
 use catalog::snapshot::routines::Routines;
 use catalog::snapshot::types::BoundTypes;
 use catalog::{Catalog, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::hash::HashMap;
 use core_domain::{Key, Value};
+use datum::external::{External, Pointer};
 use datum::keywords::quote_identifier;
 use datum::{Datum, TypeContext, codec};
 use expr::{EvalContext, Expr};
@@ -164,14 +165,32 @@ impl TableCode {
             Slot::Absent => self.missing[ordinal].clone(),
             Slot::Null => Datum::Null,
             Slot::Payload(bytes) => codec::read_datum(&column.ty.ty, bytes)?,
+            Slot::External(pointer) => self.external(ordinal, read_pointer(pointer)?),
         })
+    }
+
+    /// What stands for a value outside its row until that is [fetched](crate::large_values).
+    pub(crate) fn external(&self, ordinal: usize, pointer: Pointer) -> Datum {
+        let ty = self.table.columns[ordinal].ty.ty.clone();
+        External::new(self.table.id.to_u64(), pointer, ty).into()
+    }
+
+    /// Whether `row` has an external value in one of the columns `ordinals`.
+    #[inline]
+    pub fn has_external(
+        &self,
+        row: &RowView<'_>,
+        mut ordinals: impl Iterator<Item = usize>,
+    ) -> bool {
+        row.has_externals()
+            && ordinals.any(|at| at < self.width() && row.is_external(self.slot(at)))
     }
 
     /// The bytes that a row has for a column, if it has any.
     pub fn stored<'v>(&self, view: &RowView<'v>, ordinal: usize) -> SqlResult<Option<&'v [u8]>> {
         Ok(match view.slot(self.slot(ordinal))? {
             Slot::Payload(bytes) => Some(bytes),
-            Slot::Absent | Slot::Null => None,
+            Slot::Absent | Slot::Null | Slot::External(_) => None,
         })
     }
 
@@ -258,8 +277,9 @@ impl IndexCode {
         take: impl FnOnce(&[u8], &[u8]),
     ) -> SqlResult<()> {
         if self.covers(row, eval)? {
-            let value = self.keys.write_entry(&self.with_keys(row, eval)?, row_key, scratch)?;
-            take(scratch, value.unwrap_or_default());
+            let (key, value) =
+                self.keys.write_entry(&self.with_keys(row, eval)?, row_key, scratch)?;
+            take(key, value);
         }
         Ok(())
     }
@@ -310,7 +330,14 @@ impl IndexCode {
     /// Whether a row's `entry` may be removed, if its key holds `stored`. While a unique index is not valid, the
     /// key may hold the entry of another row with the same value.
     pub(crate) fn may_remove(&self, entry: &IndexEntry, stored: Option<&Value>) -> bool {
-        self.index.is_valid() || !entry.exclusive || stored == Some(&entry.value)
+        self.index.is_valid()
+            || !entry.exclusive
+            || stored.is_some_and(|stored| self.is_of_same_row(stored, &entry.value))
+    }
+
+    /// Of two values under one key.
+    pub(crate) fn is_of_same_row(&self, one: &[u8], other: &[u8]) -> bool {
+        self.keys.split_value(one).1 == self.keys.split_value(other).1
     }
 
     /// The row as `TableDescriptor::with_keys_of` has it: with the values of the index's expressions.
@@ -330,11 +357,18 @@ impl IndexCode {
         Ok(Cow::Owned(wider))
     }
 
+    /// Whether an update that keeps the row's key leaves its entries as they are.
+    pub(crate) fn is_unaffected(&self, old: &[Datum], new: &[Datum]) -> bool {
+        self.columns().all(|at| expr::is_identical(&old[at], &new[at]))
+    }
+
     /// The ordinals of the columns that its entries depend on.
     pub fn columns(&self) -> impl Iterator<Item = usize> {
         let plain =
             self.ordinals.iter().copied().filter(|ordinal| *ordinal < self.first_expression);
-        plain.chain(self.predicate.iter().chain(&self.expressions).flat_map(Expr::columns))
+        plain
+            .chain(self.keys.included())
+            .chain(self.predicate.iter().chain(&self.expressions).flat_map(Expr::columns))
     }
 
     /// Whether readers may use it; writers maintain it in any case.

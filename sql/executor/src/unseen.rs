@@ -223,6 +223,10 @@ impl KvWrites for Unseen {
         self.inner.may_have_written(span)
     }
 
+    fn replace_seen(&self, key: &Key, value: Value) {
+        self.inner.replace_seen(key, value);
+    }
+
     fn write_provisionally(&self, copies: usize) -> ReplicationMode {
         self.inner.write_provisionally(copies)
     }

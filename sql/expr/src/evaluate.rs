@@ -158,10 +158,22 @@ impl Expr {
 fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
     match args {
         [] => func.call(&[], ctx),
-        [a] => func.call(&[a.eval(row, ctx)?], ctx),
-        [a, b] => func.call(&[a.eval(row, ctx)?, b.eval(row, ctx)?], ctx),
-        [a, b, c] => func.call(&[a.eval(row, ctx)?, b.eval(row, ctx)?, c.eval(row, ctx)?], ctx),
+        [a] => call_with(func, &[a.eval(row, ctx)?], ctx),
+        [a, b] => call_with(func, &[a.eval(row, ctx)?, b.eval(row, ctx)?], ctx),
+        [a, b, c] => {
+            call_with(func, &[a.eval(row, ctx)?, b.eval(row, ctx)?, c.eval(row, ctx)?], ctx)
+        }
         args => func.call(&eval_all(args, row, ctx)?, ctx),
+    }
+}
+
+#[inline(always)]
+fn call_with(func: &BoundFunction, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
+    match args {
+        [Datum::External(value), rest @ ..] if !rest.iter().any(Datum::is_null) => {
+            crate::needs::call(func, value, rest, ctx)
+        }
+        _ => func.call(args, ctx),
     }
 }
 

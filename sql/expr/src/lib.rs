@@ -21,7 +21,7 @@
 //! query_rewrite        the same for `ts_rewrite`
 //! copy_names           regclass and similar types in COPY
 //! resolve              names and argument types to overloads
-//! evaluate             Expr on one row
+//! evaluate, needs      Expr on one row; the large values that it needs for that
 //! cast                 which casts exist, and their kernels
 //! regoper, routines    operators and functions by OID and by name
 //! registry             the table of overloads, and the installed library that fills it
@@ -48,6 +48,7 @@ pub mod ctype;
 mod error;
 mod evaluate;
 pub mod limits;
+mod needs;
 mod portable;
 pub mod print;
 pub mod query_rewrite;
@@ -72,6 +73,7 @@ pub use context::{EvalContext, OwnedContext};
 pub use ctype::Ctype;
 pub use error::{EvalResult, Result, wrong_arguments};
 pub use evaluate::stack_arrays;
+pub use needs::Needs;
 pub use resolve::{
     AggregateCall, CallOptions, ParamModifier, ParamTypes, ReleasedResults, ResolvedCall, Resolver,
     SetCall, WindowCall,

@@ -14,8 +14,8 @@ pub use commands::{
 };
 pub use connection::{ConnectionInfo, TransactionInfo};
 pub use objects::{
-    DefinitionOf, ObjectDefinitions, ObjectKind, ObjectName, ObjectNames, ObjectSizes,
-    PrivilegeInquiry, RelationSize, StatisticsView,
+    DefinitionOf, LargeObjectInquiry, ObjectDefinitions, ObjectKind, ObjectName, ObjectNames,
+    ObjectSizes, PrivilegeInquiry, RelationSize, StatisticsView,
 };
 
 use crate::BoundRoutine;
@@ -120,6 +120,9 @@ pub trait SessionFacts: Send + Sync {
     fn administration(&self) -> &dyn Administration {
         &NoSession
     }
+    fn large_objects(&self) -> &dyn LargeObjectInquiry {
+        &NoSession
+    }
 }
 
 /// No session at all: constants in DDL, unit tests.
@@ -137,3 +140,4 @@ impl ObjectSizes for NoSession {}
 impl AdvisoryLocking for NoSession {}
 impl NotifyChannels for NoSession {}
 impl Administration for NoSession {}
+impl LargeObjectInquiry for NoSession {}

@@ -153,6 +153,7 @@ fn weight(value: &Datum) -> usize {
         Datum::Tsquery(query) => query.node_count() * STEP,
         Datum::Hstore(map) => map.iter().len() * STEP,
         Datum::Bits(bits) => bits.len(),
+        Datum::External(value) => value.unfetched(),
         Datum::Bytea(bytes) => bytes.len(),
         // Multiplication, division and printing grow faster than the digits.
         Datum::Numeric(_) => (value.size_bytes() - size_of::<Datum>()) * STEP,

@@ -45,7 +45,7 @@ pub use statement::copy::{CopyDirection, CopyField, CopyFrom, CopyPlan};
 pub use statement::ddl::programs::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
 pub use statement::ddl::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
-    NewConstraint,
+    LargeObjectChange, NewConstraint,
 };
 pub use statement::oltp::OltpPlan;
 pub use statement::session::{JobPlan, MaintainedTable, RangesPlan, SessionPlan, UtilityPlan};

@@ -1,6 +1,7 @@
 //! Names the table and the row in an error about a conflict.
 
 use catalog::keys::{IndexKeys, RowKeys};
+use catalog::large_objects::{self, Storage};
 use catalog::table::ROWS_INDEX;
 use catalog::{Catalog, TableDescriptor};
 use core_domain::{Key, TableId, TxnId};
@@ -40,6 +41,9 @@ pub(crate) fn describe(
         let which = match &lost.key {
             key if key.is_advisory() => "An advisory lock".to_owned(),
             key if key.is_catalog() => "The schema".to_owned(),
+            key if catalog.databases().any(|own| Some(Storage::of(own).0) == id) => {
+                format!("Large object {}", large_objects::address(key).0)
+            }
             key if id.is_some() => format!("A table that was emptied or dropped ({key})"),
             key => key.to_string(),
         };

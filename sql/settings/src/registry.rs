@@ -428,6 +428,12 @@ const OWN: &[Spec] = &[
         "Sets which triggers fire. With replica, ordinary triggers and foreign key checks do not.",
     ),
     unchangeable("array_nulls", "on", Domain::Bool, "Enables input of NULL elements in arrays."),
+    unchangeable(
+        "lo_compat_privileges",
+        "off",
+        Domain::Bool,
+        "Disables the privilege checks on large objects.",
+    ),
     unchangeable("transform_null_equals", "off", Domain::Bool, "Treats expr=NULL as expr IS NULL."),
     user("synchronize_seqscans", "on", Domain::Bool, NO_EFFECT),
     unused("work_mem", "4096", MEMORY, ONE_BUDGET),

@@ -11,10 +11,11 @@ use catalog::keys::sequence_key;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use executor::execution::ExecContext;
+use executor::large_objects::{self, LargeObjects};
 use executor::{ddl, number_blocks};
 use jobs::{RestoreTask, Run};
 use schema_changes::private::SchemaLocks;
-use schema_changes::restore::{self, Reservation, Restored, Source, constraints};
+use schema_changes::restore::{self, Reservation, Restored, Selection, Source, constraints};
 use schema_changes::{CatalogUpdate, Validation};
 use session::server::{catalog_commit, cluster_settings};
 use session::{InternalRole, InternalSession, Server, Session};
@@ -37,6 +38,7 @@ impl Publication<'_> {
         let mut locks = SchemaLocks::default();
         locks.add_whole_catalog();
         catalog_commit::acquire(&*txn, &locks, WaitPolicy::Wait(None)).await?;
+        self.expect_no_large_objects(&*txn).await?;
         let (update, restored) = server.change_catalog(&*txn, |newest| self.change(newest)).await?;
         for (old, new) in restored.sequences {
             txn.put(sequence_key(new), sequences::state_in(snapshot, old)?.encode())?;
@@ -64,6 +66,19 @@ impl Publication<'_> {
         let committed = txn.commit().await?.timestamp;
         server.catalog.install(update.catalog, committed);
         server.statistics.schema_changed();
+        Ok(())
+    }
+
+    /// The catalog does not show them, and a restored cluster would replace them.
+    pub async fn expect_no_large_objects(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+        for database in self.run.server.catalog.refresh().await?.databases() {
+            if large_objects::has_any(txn, database).await? {
+                let message = "RESTORE CLUSTER needs an empty cluster";
+                let detail = format!("Database \"{}\" has large objects.", database.name);
+                let code = sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE;
+                return Err(SqlError::new(code, message).with_detail(detail));
+            }
+        }
         Ok(())
     }
 
@@ -131,6 +146,10 @@ impl Publication<'_> {
             session.lending(converting).await?;
         }
         warnings.extend(restored.identifiers.warning());
+        if let Selection::Database { .. } = self.task.selection {
+            let objects = LargeObjects::of(&ctx)?;
+            warnings.extend(objects.adopt_roles(&self.snapshot.catalog, self.task.role).await?);
+        }
         let violated = session.lending(violated_constraints(&update, &ctx)).await?;
         if !violated.is_empty() {
             let invalidate = |catalog: &Catalog| {

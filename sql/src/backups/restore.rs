@@ -85,6 +85,11 @@ async fn restore(
         Some(reservation) => reservation,
         None => reserve(task, run, snapshot, source).await?,
     };
+    if selection == Selection::Cluster {
+        let txn = records::begin_reading(&*run.server.kv).await?;
+        let trial = Publication { task, run, snapshot, source, reservation };
+        trial.expect_no_large_objects(&*txn).await?;
+    }
     for group in reservation.groups() {
         run.server.kv.split_at(&Key::group_start(group)).await?;
     }

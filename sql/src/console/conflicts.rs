@@ -195,7 +195,10 @@ async fn conflict_columns(
     let columns = table.columns.iter().enumerate().map(|(ordinal, column)| {
         let [before, ours, theirs] = rows.each_ref().map(|row| {
             let value = row.as_ref().map(|row| &row[ordinal]).filter(|value| !value.is_null())?;
-            let mut text = datum::text::to_string(value, &column.ty.ty, &TypeContext::default());
+            let mut text = match value {
+                datum::Datum::External(own) => format!("({} bytes)", own.pointer.bytes),
+                value => datum::text::to_string(value, &column.ty.ty, &TypeContext::default()),
+            };
             if text.len() > VALUE_BYTES_MAX {
                 text.truncate(text.floor_char_boundary(VALUE_BYTES_MAX));
                 text.push('…');

@@ -169,6 +169,8 @@ impl TableOutput {
                 let value = &row[*ordinal];
                 Ok(if value.is_null() || is_key_only && !column.is_key {
                     Field::Null
+                } else if value.is_external() {
+                    Field::Unchanged
                 } else if self.is_binary {
                     let mut bytes = Vec::new();
                     datum::binary::encode(value, ty, &mut bytes);

@@ -31,14 +31,16 @@ use core_domain::{
     LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
 use executor::execution::ExecContext;
+use executor::large_values::has_externals;
 use executor::table_code::TableCode;
 use executor::write::provisional::refuse_unmergeable;
 use executor::write::{Effects, Rules, Writer};
-use expr::{Expr, Volatility};
+use expr::{Expr, Needs, Volatility};
 use session::server::is_row;
 use session::{InternalRole, InternalSession, Server, Session};
 use sql_base::Row;
 use sql_base::limits::Limits;
+use sql_base::memory::row_bytes;
 use sql_error::{SqlError, SqlResult};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -52,6 +54,8 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the user code of one hint may run, and how much longer for each of its rows.
 const CODE_TIMEOUT: Duration = Duration::from_secs(5);
 const CODE_TIMEOUT_PER_ROW: Duration = Duration::from_millis(10);
+/// Of a row in the record of a conflict, which the store takes as one value.
+const RECORDED_BYTES_MAX: usize = 5 << 19;
 const TIDY_INTERVAL: Duration = Duration::from_secs(3600);
 /// How often the schema is looked at where nobody asks, if this node does not hear of changes.
 const SCHEMA_INTERVAL: Duration = Duration::from_secs(2);
@@ -295,7 +299,7 @@ async fn drain_in(
             continue;
         }
         let (mut met, decisions) =
-            decide_all(&*kv, ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
+            decide_all(ctx.as_ref(), hint, &mut ahead, &written, &timeline).await?;
         if let Some(ctx) = &ctx {
             let runs_user_code = runs_user_code(&decisions, ctx);
             let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: hints.len() == 1 };
@@ -440,7 +444,6 @@ async fn is_next(
 
 /// Locks the hint's rows and decides about each. The rows of tables that are gone only go on record.
 async fn decide_all(
-    kv: &dyn KvTransaction,
     ctx: Option<&Arc<ExecContext>>,
     hint: &Hint,
     ahead: &mut Ahead,
@@ -455,7 +458,7 @@ async fn decide_all(
         match ctx.zip(table) {
             Some((ctx, table)) => {
                 let code = ctx.code(table)?;
-                let meeting = meet(kv, &code, hint, change, ahead, written, timeline).await?;
+                let meeting = meet(ctx, &code, hint, change, ahead, written, timeline).await?;
                 decisions.push(decide(code, hint, &change.key, meeting)?);
             }
             None => met.push((ConflictRecord::of_no_table(hint, change), Sides::default())),
@@ -496,7 +499,7 @@ struct Meeting {
 }
 
 async fn meet(
-    kv: &dyn KvTransaction,
+    ctx: &ExecContext,
     code: &TableCode,
     hint: &Hint,
     change: &HintChange,
@@ -505,11 +508,19 @@ async fn meet(
     timeline: &Timeline,
 ) -> SqlResult<Meeting> {
     let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
-    let (stored, committed_at) = ahead.take(kv, &change.key).await?;
+    let kv = &*ctx.txn;
+    let (mut stored, committed_at) = ahead.take(kv, &change.key).await?;
+    let mut theirs = decode(&stored)?;
+    if let Some(row) = theirs.as_mut().filter(|row| has_externals(row)) {
+        ctx.locked_values().fetch_row(row, Needs::all).await?;
+        // A larger row is recorded with its pointers.
+        if row_bytes(row) <= RECORDED_BYTES_MAX {
+            stored = Some(code.encoder.encode(row));
+        }
+    }
     let before = change.seen.as_ref().and_then(|seen| seen.value.clone());
     let sides = Sides { before, ours: change.value.clone(), theirs: stored };
     let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);
-    let theirs = decode(&sides.theirs)?;
     let (marked, marked_at) = ahead.take(kv, &Mark::key(&change.key)).await?;
     let marked = Mark::decode(marked.as_deref())?.filter(|_| marked_at == committed_at);
     let mark = written.get(&change.key).cloned().or(marked);
@@ -604,7 +615,9 @@ fn there(locked: LockedValue) -> SqlResult<(Option<Value>, Timestamp)> {
 
 pub(super) fn same(code: &TableCode, a: Option<&Row>, b: Option<&Row>) -> bool {
     match (a, b) {
-        (Some(a), Some(b)) => code.encoder.encode(a) == code.encoder.encode(b),
+        (Some(a), Some(b)) => {
+            a.iter().zip(b).take(code.width()).all(|(a, b)| expr::is_identical(a, b))
+        }
         (None, None) => true,
         (Some(_), None) | (None, Some(_)) => false,
     }

@@ -13,7 +13,9 @@ use super::record::{ConflictId, ConflictRecord, Sides, row_text};
 use catalog::conflict::{Conflict, Verdict, merge_columns};
 use catalog::{Catalog, Oid, Privileges, Resolution, Securable};
 use core_domain::{Key, ReadAt, StatementMode, Timestamp, TxnOptions, Value};
+use executor::large_values::has_externals;
 use executor::write::Effects;
+use expr::Needs;
 use session::{Server, Session};
 use settings::Actor;
 use sql_error::{SqlError, SqlResult};
@@ -135,8 +137,13 @@ async fn resolve(
     let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
     let sides = Sides::load(&*kv, id, ReadAt::Latest).await?;
     let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);
-    let theirs = decode(&sides.theirs)?;
-    let now = decode(&lock(&*kv, &record.key).await?.0)?;
+    let mut theirs = decode(&sides.theirs)?;
+    let mut now = decode(&lock(&*kv, &record.key).await?.0)?;
+    // The record of a very large row has its pointers. Those values exist only while the row has them.
+    if same(&code, theirs.as_ref(), now.as_ref()) {
+        ctx.locked_values().fetch(theirs.as_mut_slice(), Needs::all).await?;
+    }
+    ctx.locked_values().fetch(now.as_mut_slice(), Needs::all).await?;
     let is_on_record = [&ours, &theirs].iter().any(|row| same(&code, row.as_ref(), now.as_ref()));
     let row = match choice {
         Choice::Table => now.clone(),
@@ -156,7 +163,7 @@ async fn resolve(
             }
         }
         Choice::Ours if is_on_record => ours,
-        Choice::Theirs if is_on_record => theirs,
+        Choice::Theirs if is_on_record && !theirs.as_deref().is_some_and(has_externals) => theirs,
         Choice::Ours | Choice::Theirs => {
             let now = now.map_or("deleted".to_owned(), |row| row_text(&code, &row));
             return Err(SqlError::new("55000", "the row has changed since the conflict")

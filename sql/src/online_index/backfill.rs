@@ -6,11 +6,12 @@
 //! A batch never waits while it holds a lock, so it causes no deadlock and delays a writer only by its own commit.
 //! It skips what others hold, and a later transaction waits for one skipped key at a time.
 
-use super::{Target, bytes_of, find_target, scan};
+use super::{Pages, Target, bytes_of, find_target};
 use catalog::keys::IndexEntry;
 use core_domain::limits::Limit;
 use core_domain::{
-    Key, KvError, KvTransaction, LockMode, LockedValue, ScanOptions, Span, Value, WaitPolicy,
+    Key, KvError, KvTransaction, LockMode, LockedValue, ReadAt, ScanOptions, Span, Value,
+    WaitPolicy,
 };
 use executor::vector_queue::QueueState;
 use executor::write::violation;
@@ -106,11 +107,11 @@ async fn count_rows(task: &IndexTask, run: &Run<Server>) -> SqlResult<Checkpoint
     let txn = records::begin_reading(&*run.server.kv).await?;
     let span = find_target(task, &run.server).await?.code.row_keys.span();
     let (mut rows, mut last) = (0, None);
-    scan(run, &*txn, span.clone(), |key, _| {
-        (rows, last) = (rows + 1, Some(key.clone()));
-        Ok(())
-    })
-    .await?;
+    let mut pages = Pages::new(run, &*txn, span.clone());
+    while let Some(mut page) = pages.next().await? {
+        rows += page.len() as u64;
+        last = page.pop().map(|(key, _)| key).or(last);
+    }
     Ok(Checkpoint { rest: last.map(|last| Span::new(span.start, last.next())), rows, rows_done: 0 })
 }
 
@@ -150,7 +151,9 @@ async fn write_batch(
             continue;
         };
         let Some(stored) = stored else { continue };
-        for IndexEntry { key, value, exclusive } in target.entries(row, &stored, txn.id())? {
+        for IndexEntry { key, value, exclusive } in
+            target.entries((row, &stored), &*txn, ReadAt::Latest).await?
+        {
             if !exclusive {
                 // Only a writer of the row writes this key.
                 txn.put(key, value)?;

@@ -23,9 +23,11 @@ use async_trait::async_trait;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::keys::IndexEntry;
 use catalog::{Catalog, IndexId, IndexState};
-use core_domain::{Key, KvReads, KvTransaction, ScanOptions, Span, TxnId, Value};
+use core_domain::{Key, KvReads, KvTransaction, ReadAt, ScanOptions, Span, Value};
 use datum::TypeContext;
+use executor::large_values::ValueReader;
 use executor::table_code::{IndexCode, TableCode};
+use expr::Needs;
 use expr::{EvalContext, NoSession};
 use jobs::{Goal, IndexTask, JobKind, Run};
 use schema_changes::CatalogChange;
@@ -159,40 +161,45 @@ impl Target {
         self.code.index(self.id)
     }
 
-    fn entries(
+    /// The entries of a row that `txn` has read at `read_at`.
+    async fn entries(
         &self,
-        key: &Key,
-        stored: &[u8],
-        writer: TxnId,
+        (key, stored): (&Key, &[u8]),
+        txn: &dyn KvTransaction,
+        read_at: ReadAt,
     ) -> SqlResult<impl Iterator<Item = IndexEntry> + use<>> {
-        let row = self.code.decode(stored, &self.columns)?;
-        self.index()?.entries(
-            &self.code,
-            &row,
-            key,
-            writer,
-            &EvalContext::new(&self.types, &NoSession),
-        )
+        let eval = EvalContext::new(&self.types, &NoSession);
+        let mut row = self.code.decode(stored, &self.columns)?;
+        ValueReader { txn, read_at, eval }.fetch_row(&mut row, Needs::all).await?;
+        self.index()?.entries(&self.code, &row, key, txn.id(), &eval)
     }
 }
 
-/// Shows `visit` each key and value in `span` at the snapshot of `txn`, at the job's pace.
-async fn scan(
-    run: &Run<Server>,
-    txn: &dyn KvReads,
-    span: Span,
-    mut visit: impl FnMut(&Key, &Value) -> SqlResult<()>,
-) -> SqlResult<()> {
-    let mut rest = Some(span);
-    while let Some(span) = rest {
-        let began = Instant::now();
-        let page =
-            txn.scan(&span, ScanOptions { rows_max: PAGE_ROWS, ..ScanOptions::default() }).await?;
-        page.rows.iter().try_for_each(|(key, value)| visit(key, value))?;
-        rest = page.rest;
-        run.pace(began, bytes_of(&page.rows)).await;
+/// Reads a span at the snapshot of a transaction, at the job's pace.
+struct Pages<'a> {
+    run: &'a Run<Server>,
+    txn: &'a dyn KvReads,
+    rest: Option<Span>,
+    /// When the read of the last page began, and its size.
+    last: Option<(Instant, usize)>,
+}
+
+impl<'a> Pages<'a> {
+    fn new(run: &'a Run<Server>, txn: &'a dyn KvReads, span: Span) -> Self {
+        Self { run, txn, rest: Some(span), last: None }
     }
-    Ok(())
+
+    async fn next(&mut self) -> SqlResult<Option<Vec<(Key, Value)>>> {
+        if let Some((began, bytes)) = self.last.take() {
+            self.run.pace(began, bytes).await;
+        }
+        let Some(span) = self.rest.take() else { return Ok(None) };
+        let began = Instant::now();
+        let options = ScanOptions { rows_max: PAGE_ROWS, ..ScanOptions::default() };
+        let page = self.txn.scan(&span, options).await?;
+        (self.rest, self.last) = (page.rest, Some((began, bytes_of(&page.rows))));
+        Ok(Some(page.rows))
+    }
 }
 
 fn bytes_of(rows: &[(Key, Value)]) -> usize {

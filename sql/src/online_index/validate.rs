@@ -5,8 +5,9 @@
 //!
 //! Of a vector index, the rows in the tree are compared, apart from those in the queue. Its keys come before the tree's.
 
-use super::{find_target, scan};
+use super::{Pages, find_target};
 use catalog::keys::RowKeys;
+use core_domain::ReadAt;
 use core_domain::hash::HashSet;
 use core_domain::key::TABLE_KEY_HEADER;
 use jobs::{IndexTask, Run};
@@ -28,30 +29,32 @@ pub(super) async fn compare(task: &IndexTask, run: &Run<Server>) -> SqlResult<()
     let target = find_target(task, &run.server).await?;
     let (index, mut queued) = (target.index()?, HashSet::default());
     let (mut expected, mut found) = (Digest::default(), Digest::default());
-    scan(run, &*txn, index.keys.all(), |key, value| {
-        match index.vector.as_ref().map(|vector| vector.queue.row_of(key)) {
-            None => found.add((key, value)),
-            Some(Some(row)) => queued.extend([row.to_vec()]),
-            Some(None) => {
-                let rows =
-                    vector_tree::records::rows_in(&key.as_slice()[TABLE_KEY_HEADER..], value)?;
-                rows.iter().filter(|row| !queued.contains(*row)).for_each(|row| found.add(row));
+    let mut entries = Pages::new(run, &*txn, index.keys.all());
+    while let Some(page) = entries.next().await? {
+        for (key, value) in &page {
+            match index.vector.as_ref().map(|vector| vector.queue.row_of(key)) {
+                None => found.add((key, value)),
+                Some(Some(row)) => queued.extend([row.to_vec()]),
+                Some(None) => {
+                    let rows =
+                        vector_tree::records::rows_in(&key.as_slice()[TABLE_KEY_HEADER..], value)?;
+                    rows.iter().filter(|row| !queued.contains(*row)).for_each(|row| found.add(row));
+                }
             }
         }
-        Ok(())
-    })
-    .await?;
-    scan(run, &*txn, target.code.row_keys.span(), |key, stored| {
-        for entry in target.entries(key, stored, txn.id())? {
-            match index.vector {
-                None => expected.add((&entry.key, &entry.value)),
-                Some(_) if queued.contains(RowKeys::suffix(key)) => {}
-                Some(_) => expected.add(RowKeys::suffix(key)),
+    }
+    let mut rows = Pages::new(run, &*txn, target.code.row_keys.span());
+    while let Some(page) = rows.next().await? {
+        for (key, stored) in &page {
+            for entry in target.entries((key, stored), &*txn, ReadAt::Snapshot).await? {
+                match index.vector {
+                    None => expected.add((&entry.key, &entry.value)),
+                    Some(_) if queued.contains(RowKeys::suffix(key)) => {}
+                    Some(_) => expected.add(RowKeys::suffix(key)),
+                }
             }
         }
-        Ok(())
-    })
-    .await?;
+    }
     if expected == found {
         return Ok(());
     }

@@ -322,6 +322,7 @@ pub enum SecurableKind {
     Sequence,
     Function,
     Type,
+    LargeObject,
 }
 
 impl SecurableKind {
@@ -334,6 +335,7 @@ impl SecurableKind {
             Self::Sequence => "sequence",
             Self::Function => "function",
             Self::Type => "type",
+            Self::LargeObject => "large object",
         }
     }
 }

@@ -55,7 +55,11 @@ pub enum Message<'a> {
     CopyData,
     CopyDone,
     CopyFail(&'a str),
-    FunctionCall,
+    /// The arguments are like those of a Bind without names.
+    FunctionCall {
+        function: u32,
+        arguments: Bind<'a>,
+    },
     Password,
     Terminate,
 }
@@ -140,6 +144,10 @@ pub fn decode(tag: u8, body: &[u8]) -> Result<Message<'_>, Malformed> {
         b'D' => Message::Describe { target: target(&mut body)?, name: body.string()? },
         b'C' => Message::Close { target: target(&mut body)?, name: body.string()? },
         b'E' => Message::Execute { portal: body.string()?, rows_max: body.i32()? },
+        b'F' => Message::FunctionCall {
+            function: body.i32()?.cast_unsigned(),
+            arguments: values(&mut body, ["", ""], |body| format_codes(body, 1))?,
+        },
         b'H' => Message::Flush,
         b'S' => Message::Sync,
         b'c' => Message::CopyDone,
@@ -148,7 +156,6 @@ pub fn decode(tag: u8, body: &[u8]) -> Result<Message<'_>, Malformed> {
         // Their bodies are taken whole, by those who expect them.
         b'd' => return Ok(Message::CopyData),
         b'p' => return Ok(Message::Password),
-        b'F' => return Ok(Message::FunctionCall),
         _ => return Err(Malformed::BadField("message type")),
     };
     if body.rest.is_empty() { Ok(message) } else { Err(Malformed::TrailingBytes) }
@@ -163,8 +170,15 @@ fn target(body: &mut Body<'_>) -> Result<Target, Malformed> {
 }
 
 fn bind<'a>(body: &mut Body<'a>) -> Result<Bind<'a>, Malformed> {
-    let portal = body.string()?;
-    let statement = body.string()?;
+    let names = [body.string()?, body.string()?];
+    values(body, names, formats)
+}
+
+fn values<'a>(
+    body: &mut Body<'a>,
+    [portal, statement]: [&'a str; 2],
+    result_formats: impl FnOnce(&mut Body<'a>) -> Result<Formats<'a>, Malformed>,
+) -> Result<Bind<'a>, Malformed> {
     let parameter_formats = formats(body)?;
     let parameter_count = body.u16()?;
     let parameters = body.rest;
@@ -172,12 +186,16 @@ fn bind<'a>(body: &mut Body<'a>) -> Result<Bind<'a>, Malformed> {
         body.value()?;
     }
     let parameters = &parameters[..parameters.len() - body.rest.len()];
-    let result_formats = formats(body)?;
+    let result_formats = result_formats(body)?;
     Ok(Bind { portal, statement, parameter_formats, result_formats, parameter_count, parameters })
 }
 
 fn formats<'a>(body: &mut Body<'a>) -> Result<Formats<'a>, Malformed> {
     let count = usize::from(body.u16()?);
+    format_codes(body, count)
+}
+
+fn format_codes<'a>(body: &mut Body<'a>, count: usize) -> Result<Formats<'a>, Malformed> {
     let formats = Formats(body.bytes(count * 2)?);
     if formats.iter().any(|code| code != 0 && code != 1) {
         return Err(Malformed::BadField("format code"));

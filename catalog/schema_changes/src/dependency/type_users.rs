@@ -24,6 +24,9 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     let names: Vec<&str> =
         Extension::named(&own.name).into_iter().flat_map(Extension::members).collect();
     let is_it = |ty: &ColumnType| ty.defined_oid().is_none() && names.contains(&ty.ty.sql_name());
+    if let Some(domain) = catalog.extension_domain(own) {
+        add(Object::Type(domain), Edge::Auto);
+    }
     for other in catalog.extensions_of(own.database) {
         if Extension::named(&other.name).is_some_and(|other| other.requires == Some(&own.name)) {
             add(Object::Extension(other.oid), Edge::Normal);

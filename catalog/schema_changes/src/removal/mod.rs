@@ -253,6 +253,7 @@ pub fn drop_types(change: &mut CatalogChange, oids: &[Oid], behavior: DropBehavi
         };
         return Err(SqlError::new("2BP01", format!("cannot drop type {name} because {reason}")));
     }
+    oids.iter().try_for_each(|oid| crate::extension::refuse_member(change, *oid, "drop"))?;
     let mut named = oids.iter().filter_map(|oid| change.catalog.defined_type(*oid));
     let alone = named.find_map(|ty| match &ty.kind {
         TypeKind::Multirange(range) if !oids.contains(&range.oid()) => Some((&ty.name, range)),

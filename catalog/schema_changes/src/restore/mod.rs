@@ -31,6 +31,8 @@ use crate::dependency::Object;
 use crate::table::index_state;
 use crate::{CatalogChange, namespace, role};
 use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::database::LargeObjects;
+use catalog::large_objects::Storage;
 use catalog::usage::CallFinder;
 use catalog::{
     Catalog, DatabaseDescriptor, FIRST_NORMAL_OID, Oid, Relation, Result, TableDescriptor,
@@ -197,14 +199,19 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// Where the rows of each selected table go, by its storage id in the backup.
+    /// Where the rows of each selected table go, and the large objects of each database, by their storage id in the backup.
     pub fn storage(&self, reservation: &Reservation) -> BTreeMap<TableId, TableId> {
-        let numbered = self.tables.iter().zip(reservation.first..);
+        // A reservation of format 8 has no numbers for large objects.
+        let numbered = self.stored().zip(reservation.first..reservation.first + reservation.count);
         numbered
-            .map(|(table, number)| {
-                (table.id, TableId::new(reservation.groups[&table.id.group], number))
-            })
+            .map(|(id, number)| (id, TableId::new(reservation.groups[&id.group], number)))
             .collect()
+    }
+
+    fn stored(&self) -> impl Iterator<Item = TableId> {
+        let is_whole = matches!(self.selection, Selection::Cluster | Selection::Database { .. });
+        let databases = self.databases.iter().filter(move |_| is_whole);
+        self.tables.iter().map(|table| table.id).chain(databases.map(|own| Storage::of(own).0))
     }
 }
 
@@ -239,7 +246,7 @@ pub fn reserve(change: &mut CatalogChange, source: &Source<'_>) -> Result<Reserv
         let group = existing.map(|existing| existing.group);
         groups.insert(database.group, group.unwrap_or_else(|| change.allocate_oid()));
     }
-    let (first, count) = (change.catalog.next_oid, source.tables.len() as u32);
+    let (first, count) = (change.catalog.next_oid, source.stored().count() as u32);
     change.skip_oids(count);
     Ok(Reservation { first, count, groups })
 }
@@ -275,6 +282,7 @@ pub fn restore(
             let database = DatabaseDescriptor {
                 name,
                 group: reservation.groups[&old.group],
+                large_objects: placed_large_objects(old, &storage),
                 ..DatabaseDescriptor::clone(old)
             };
             Copier::new(change, source, are_privileges_enforced).database(database, tables)
@@ -287,7 +295,7 @@ pub fn restore(
         }
     }?;
     change.link_types()?;
-    for id in storage.into_values() {
+    for id in source.tables.iter().map(|table| storage[&table.id]) {
         index_state::leave_out_invalid_indexes(change, id)?;
         match change.catalog.table_by_storage(id) {
             Some(table) => restored.tables.push(table.oid),
@@ -304,6 +312,14 @@ pub fn restore(
     }
     restored.tables.iter().for_each(|table| warn_of_unsent_rows(change, *table));
     Ok(restored)
+}
+
+fn placed_large_objects(
+    old: &DatabaseDescriptor,
+    storage: &BTreeMap<TableId, TableId>,
+) -> LargeObjects {
+    let storage = storage.get(&Storage::of(old).0).map(|id| id.number);
+    LargeObjects { storage, ..old.large_objects }
 }
 
 /// A table can be restored into a publication of all tables, or of its schema.
@@ -341,8 +357,10 @@ fn restore_cluster(
     // Their slots are lost: no log has the restored rows.
     let logs = before.databases().filter_map(|database| database.change_log);
     change.update.dropped_spans.extend(logs.map(|log| Span::prefix(Key::table_prefix(log))));
+    let storage = source.storage(reservation);
     for database in &source.databases {
         namespace::alter_database(change, database.oid, |database| {
+            database.large_objects = placed_large_objects(database, &storage);
             (database.group, database.change_log) = (reservation.groups[&database.group], None);
         })?;
     }

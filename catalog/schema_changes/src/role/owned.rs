@@ -12,11 +12,11 @@ use crate::{
     collation, describe, event_trigger, grant, namespace, policy, publication, removal, routine,
     types,
 };
-use catalog::acl::DefaultAcl;
+use catalog::acl::{Acl, DefaultAcl};
 use catalog::builtin::{BOOTSTRAP_ROLE, roles};
 use catalog::event_trigger::EventTrigger;
 use catalog::extension::ExtensionDescriptor;
-use catalog::{Oid, Result, Rights, Securable};
+use catalog::{Catalog, Oid, Result, Rights, Securable};
 use sql_error::{SqlError, sqlstate};
 use syntax::schema::SecurableKind;
 
@@ -187,15 +187,7 @@ fn revoke_everything(change: &mut CatalogChange, role: Oid, rights: &Rights) -> 
         }
         let (mut acl, owner) =
             (change.catalog.acl(object).into_owned(), change.catalog.owner(object));
-        if rights.is_unrestricted() || rights.inherits(owner) {
-            acl.revoke_everything(role, owner, &change.catalog)?;
-        }
-        // As in PostgreSQL, other roles can revoke only their own grants.
-        while let Some(item) = acl.items().iter().copied().find(|item| {
-            item.grantor == role || item.grantee == role && rights.inherits(item.grantor)
-        }) {
-            acl.revoke(item, true, owner, &change.catalog)?;
-        }
+        revoke_all_from(&mut acl, owner, role, rights, &change.catalog)?;
         if acl.mentions(role) {
             let name = change.catalog.describe(object).1;
             change.notices_push(
@@ -214,6 +206,31 @@ fn revoke_everything(change: &mut CatalogChange, role: Oid, rights: &Rights) -> 
     for mut default in granted.cloned().collect::<Vec<_>>() {
         default.acl.revoke_everything(role, default.role, &change.catalog)?;
         grant::store_default_acl(change, default);
+    }
+    Ok(())
+}
+
+/// What DROP OWNED BY `role` does to the ACL of another role's object.
+///
+/// # Errors
+/// Those of [`Acl::revoke`].
+pub fn revoke_all_from(
+    acl: &mut Acl,
+    owner: Oid,
+    role: Oid,
+    rights: &Rights,
+    catalog: &Catalog,
+) -> Result<()> {
+    if rights.inherits(owner) {
+        acl.revoke_everything(role, owner, catalog)?;
+    }
+    // As in PostgreSQL, other roles can revoke only their own grants.
+    while let Some(item) =
+        acl.items().iter().copied().find(|item| {
+            item.grantor == role || item.grantee == role && rights.inherits(item.grantor)
+        })
+    {
+        acl.revoke(item, true, owner, catalog)?;
     }
     Ok(())
 }

@@ -36,7 +36,12 @@ pub fn remove_invalid_index(change: &mut CatalogChange, index: Oid) -> Result<()
 /// 42P01 if there is no such index.
 pub fn rebuild_index(change: &mut CatalogChange, index: Oid) -> Result<()> {
     let mut table = change.edit_table_of(index)?;
+    let stores_include = table
+        .indexes
+        .iter()
+        .any(|own| own.oid == index && super::can_store_include(change, &table, own));
     for own in table.indexes.iter_mut().filter(|own| own.oid == index) {
+        own.stores_include = stores_include;
         change.update.dropped_spans.push(Span::prefix(Key::index_prefix(table.id, own.id)));
         own.id = table.next_index;
         table.next_index += 1;

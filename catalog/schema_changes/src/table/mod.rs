@@ -361,12 +361,30 @@ fn attach_index(
     if index.id == 0 {
         index.id = table.next_index;
         table.next_index += 1;
+        index.stores_include = can_store_include(change, &table, &index);
         change.update.new_indexes.push((table.oid, index.id));
     }
     let ids = (index.oid, index.id);
     table.indexes.push(index);
     change.put_table(table);
     Ok(ids)
+}
+
+/// For an index that is about to be built. The stored form of a composite value changes with its type's attributes, so its entry
+/// could not be computed again.
+fn can_store_include(
+    change: &CatalogChange,
+    table: &TableDescriptor,
+    index: &IndexDescriptor,
+) -> bool {
+    let is_plain = |column: &ColumnDescriptor| {
+        column.ty.ty.element_type().as_ref().unwrap_or(&column.ty.ty).composite().is_none()
+    };
+    !change.has_older_nodes
+        && !index.include.is_empty()
+        && index.is_ordered()
+        && index.exclusion.is_empty()
+        && index.include.iter().all(|id| table.column(*id).is_some_and(is_plain))
 }
 
 /// Checks that the index's access method takes the types of its keys, and chooses how it is stored.

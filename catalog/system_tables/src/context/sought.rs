@@ -23,6 +23,10 @@ pub struct Sought {
 }
 
 impl Sought {
+    pub fn oids(&self) -> &BTreeSet<Oid> {
+        &self.oids
+    }
+
     pub(crate) fn has_key_of(&self, row: &[Datum]) -> bool {
         match &row[self.ordinal] {
             Datum::Oid(oid) => self.oids.contains(oid),

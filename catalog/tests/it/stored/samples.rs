@@ -13,6 +13,7 @@ use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
 pub fn database() -> DatabaseDescriptor {
     DatabaseDescriptor {
+        large_objects: Default::default(),
         oid: 20_001,
         name: "shop".into(),
         owner: 10,

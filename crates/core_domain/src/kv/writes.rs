@@ -51,6 +51,9 @@ pub trait KvWrites: Send + Sync {
     /// Makes the writes provisional: `lock` only reads on this node, and the commit leaves a hint here and on `copies` other
     /// nodes. Call it before the first write. Returns the mode that the writes will have: `Quorum` if there is no other node.
     fn write_provisionally(&self, copies: usize) -> ReplicationMode;
+
+    /// For a provisional write of `key`: its hint records `value` as what the writer saw, in place of what its lock returned.
+    fn replace_seen(&self, key: &Key, value: Value);
 }
 
 /// [`KvWrites::insert`] for few rows, by `claim` and `put`.

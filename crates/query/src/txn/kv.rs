@@ -267,6 +267,12 @@ impl KvWrites for Transaction {
         self.state.lock().buffer.may_have(span)
     }
 
+    fn replace_seen(&self, key: &Key, value: Value) {
+        if let Some(seen) = self.state.lock().looked.get_mut(key) {
+            seen.value = Some(value);
+        }
+    }
+
     fn write_provisionally(&self, copies: usize) -> ReplicationMode {
         let alone = self.context.closed.is_alone();
         if alone || self.context.hand_off.get().is_none() || self.has_writes() {

@@ -135,7 +135,8 @@ fn every_replica_has_a_load_also_one_that_was_down() {
 fn a_loaded_row_that_fits_no_log_entry_is_refused_as_too_large() {
     let node = node();
     let server = node.server();
-    psql(&server, "CREATE TABLE t (id int PRIMARY KEY, body text)");
+    // The columns of a key stay in their row.
+    psql(&server, "CREATE TABLE t (id int, body text PRIMARY KEY)");
     let error = with_rows(&server, [1], 5 << 20, &["\\copy t FROM '$rows'"]).unwrap_err();
     assert!(error.contains("54000: a row is too large"), "{error}");
 }

@@ -8,6 +8,8 @@ use testkit::{Major, NodeProcess, Postgres, Server, psql, slt};
 
 /// The scripts run on Shanghai as so many tests, each with nodes of its own.
 const SHARDS: usize = 4;
+/// Stores each value of over 12 bytes outside its row. So every script finds code that reads a value without fetching it.
+const EXTERNAL_VALUES: &[&str] = &["env", "SHANGHAI_TEST_SHRINK=InlineValueBytes,ValueChunkBytes"];
 
 fn selected_scripts() -> Vec<PathBuf> {
     let mut scripts: Vec<_> = std::fs::read_dir(file("tests/slt"))
@@ -38,15 +40,17 @@ async fn run_all(scripts: Vec<PathBuf>, [at_15, at_18]: [Server; 2]) {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
-async fn run_shard(shard: usize) {
-    let scripts = Vec::from_iter(selected_scripts().into_iter().skip(shard).step_by(SHARDS));
+async fn run_shard(shard: usize, launcher: &[&str]) {
+    let mut scripts = Vec::from_iter(selected_scripts().into_iter().skip(shard).step_by(SHARDS));
+    // ANALYZE does not read external values.
+    scripts.retain(|script| launcher != EXTERNAL_VALUES || !script.ends_with("statistics.slt"));
     if scripts.is_empty() {
         return;
     }
     let nodes = Major::ALL.map(|major| {
         let flags = ["-c", "privileges=enforced", "-c", &major.setting()];
         let mut node = NodeProcess::new(binary(), Vec::new(), &flags);
-        node.start();
+        node.start_with(launcher, &[]);
         node.wait_ready();
         node
     });
@@ -55,22 +59,42 @@ async fn run_shard(shard: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai_1_of_4() {
-    run_shard(0).await;
+    run_shard(0, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai_2_of_4() {
-    run_shard(1).await;
+    run_shard(1, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai_3_of_4() {
-    run_shard(2).await;
+    run_shard(2, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scripts_pass_on_shanghai_4_of_4() {
-    run_shard(3).await;
+    run_shard(3, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_external_values_1_of_4() {
+    run_shard(0, EXTERNAL_VALUES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_external_values_2_of_4() {
+    run_shard(1, EXTERNAL_VALUES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_external_values_3_of_4() {
+    run_shard(2, EXTERNAL_VALUES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scripts_pass_on_external_values_4_of_4() {
+    run_shard(3, EXTERNAL_VALUES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -164,7 +164,7 @@ impl Authorizer<'_> {
                 self.require_member(*to)
             }
             DdlPlan::DropOwned { roles, .. } => self.act_for(roles.iter(), "drop"),
-            DdlPlan::Grant { .. } | DdlPlan::Skip { .. } => Ok(()),
+            DdlPlan::Grant { .. } | DdlPlan::LargeObjects(..) | DdlPlan::Skip { .. } => Ok(()),
         }
     }
 

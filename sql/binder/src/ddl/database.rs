@@ -145,6 +145,14 @@ fn template_with_contents(
     let catalog = binder.context.catalog;
     let template = match (catalog.database_named(name.unwrap_or("template1")), name) {
         (Some(template), _) if template::has_contents(catalog, template.oid) => template,
+        // It may have large objects, which the catalog does not show.
+        (Some(template), _)
+            if (template.allow_connections || template.oid >= catalog::FIRST_NORMAL_OID)
+                && template.locale.as_ref() == locale
+                && (template.is_template || binder.context.rights.inherits(template.owner)) =>
+        {
+            template
+        }
         (None, Some(name)) => {
             let message = format!("template database \"{name}\" does not exist");
             return Err(SqlError::new(sqlstate::INVALID_CATALOG_NAME, message));

@@ -33,10 +33,15 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
         cascade: stmt.cascade,
         version: binder.context.types.version,
     };
-    let items = &stmt.privileges;
+    let (items, tag) = (&stmt.privileges, if stmt.revoke { "REVOKE" } else { "GRANT" });
     let targets = match &stmt.on {
         GrantOn::Future { kind, roles, schemas } => {
             return default_privileges(binder, grant, items, *kind, roles, schemas);
+        }
+        GrantOn::LargeObjects(oids) => {
+            let wanted = of_whole_objects(items, SecurableKind::LargeObject)?;
+            let change = plan::LargeObjectChange::Grant(grant, wanted);
+            return Ok(ddl(DdlPlan::LargeObjects(oids.clone(), change), tag));
         }
         GrantOn::Other(what) => {
             return Err(SqlError::unsupported(format!("privileges on {what}")));
@@ -126,7 +131,7 @@ pub(super) fn bind_grant(binder: &mut Binder<'_>, stmt: &GrantStmt) -> Result<Pl
             }
         }
     };
-    Ok(ddl(DdlPlan::Grant { grant, targets }, if stmt.revoke { "REVOKE" } else { "GRANT" }))
+    Ok(ddl(DdlPlan::Grant { grant, targets }, tag))
 }
 
 fn default_privileges(
@@ -143,10 +148,11 @@ fn default_privileges(
             "default privileges cannot be set for columns",
         ));
     }
-    if kind == SecurableKind::Schema && !schemas.is_empty() {
+    if matches!(kind, SecurableKind::Schema | SecurableKind::LargeObject) && !schemas.is_empty() {
+        let objects = kind.word().to_uppercase();
         return Err(SqlError::new(
             sqlstate::INVALID_GRANT_OPERATION,
-            "cannot use IN SCHEMA clause when using GRANT/REVOKE ON SCHEMAS",
+            format!("cannot use IN SCHEMA clause when using GRANT/REVOKE ON {objects}S"),
         ));
     }
     let plan = DdlPlan::DefaultPrivileges {

@@ -133,6 +133,10 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
             };
             Ok(ddl(plan, "TRUNCATE TABLE"))
         }
+        Stmt::Comment { target: CommentOn::LargeObject(oid), text } => {
+            let change = plan::LargeObjectChange::Comment(text.clone());
+            Ok(ddl(DdlPlan::LargeObjects(vec![*oid], change), "COMMENT"))
+        }
         Stmt::Comment { target, text } => {
             let target = comment_target(binder, target)?;
             Ok(ddl(DdlPlan::Comment { target, text: text.clone() }, "COMMENT"))
@@ -404,6 +408,9 @@ fn comment_target(binder: &mut Binder<'_>, target: &CommentOn) -> Result<Comment
         }
         CommentOn::Trigger(on) => existing_trigger(binder, on)?,
         CommentOn::Policy(on) => existing_policy(binder, on)?,
+        CommentOn::LargeObject(_) => {
+            return Err(SqlError::internal("a large object is not in the catalog"));
+        }
         CommentOn::Other(what) => {
             return Err(SqlError::unsupported(format!("COMMENT ON {what}")));
         }

@@ -125,6 +125,10 @@ pub(super) fn role_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Pla
             Ok(ddl(plan, if *alters_group { "ALTER ROLE" } else { tag }))
         }
         Stmt::Grant(grant) => bind_grant(binder, grant),
+        Stmt::AlterLargeObject { oid, owner } => {
+            let change = plan::LargeObjectChange::Owner(resolve_role(binder, owner)?);
+            Ok(ddl(DdlPlan::LargeObjects(vec![*oid], change), "ALTER LARGE OBJECT"))
+        }
         Stmt::ReassignOwned { roles, to } => {
             let (roles, to) = (role_list(binder, roles)?, resolve_role(binder, to)?);
             Ok(ddl(DdlPlan::ReassignOwned { roles, to }, "REASSIGN OWNED"))

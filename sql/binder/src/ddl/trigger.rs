@@ -107,6 +107,8 @@ fn new_trigger(
     })
 }
 
+const EXTENSION_FUNCTIONS: [&str; 2] = ["lo_manage", "moddatetime"];
+
 pub(super) fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result<FunctionRef> {
     if name.schema().is_none_or(|schema| schema == "pg_catalog")
         && BUILT_IN_FUNCTIONS.iter().any(|(own, _)| *own == name.name())
@@ -115,16 +117,15 @@ pub(super) fn trigger_function(binder: &Binder<'_>, name: &ObjectName) -> Result
     }
     let found = routines_named(binder, name)?.into_iter().find(|own| own.inputs().next().is_none());
     let catalog = binder.context.catalog;
-    let of_extension =
-        catalog.extension_named(binder.context.database, "moddatetime").filter(|own| {
-            let is_its_schema = |schema: &str| catalog.schema_name(own.schema) == Some(schema);
-            own.name == name.name()
-                && name.schema().map_or_else(
-                    || binder.search_path.iter().any(|own| is_its_schema(own)),
-                    is_its_schema,
-                )
-        });
-    let built_in = || of_extension.map(|own| FunctionRef::BuiltIn(own.name.clone()));
+    let extension = Some(name.name())
+        .filter(|name| EXTENSION_FUNCTIONS.contains(name))
+        .and_then(|name| catalog.extension_schema_of(binder.context.database, name));
+    let of_extension = extension.filter(|own| {
+        let is_its_schema = |schema: &str| catalog.schema_name(*own) == Some(schema);
+        name.schema()
+            .map_or_else(|| binder.search_path.iter().any(|own| is_its_schema(own)), is_its_schema)
+    });
+    let built_in = || of_extension.map(|_| FunctionRef::BuiltIn(name.name().to_owned()));
     found.map(|own| FunctionRef::Routine(own.oid)).or_else(built_in).ok_or_else(|| {
         SqlError::new(sqlstate::UNDEFINED_FUNCTION, format!("function {name}() does not exist"))
     })

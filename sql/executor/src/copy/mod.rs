@@ -137,7 +137,7 @@ impl CopyInState {
         lines::context(&self.code.table.name, self.records.line())
     }
 
-    pub async fn write(&mut self, chunk: &[u8]) -> SqlResult<()> {
+    pub async fn write(&mut self, chunk: core_domain::Value) -> SqlResult<()> {
         self.records.push(chunk);
         self.drain().await
     }
@@ -174,7 +174,7 @@ impl CopyInState {
         let from = &*plan;
         loop {
             match self.read_row(from) {
-                Ok(true) => {}
+                Ok(true) => self.records.release(),
                 Ok(false) => return Ok(()),
                 Err(error) => {
                     // The first bad line is reported, and rows before this one are not checked yet.
@@ -244,6 +244,9 @@ impl CopyInState {
             if self.has_names && !self.binary && ty.ty.contains_reg() {
                 row.push(self.look_up(ty, bytes).map_err(|error| self.in_field(i, error))?);
                 continue;
+            }
+            if bytes.len() >= BATCH_BYTES {
+                metering::bounded(bytes.len(), || Ok::<_, SqlError>(()))?;
             }
             let value = match self.binary {
                 true => (self.records.encoding().decode_binary(&ty.ty, bytes))

@@ -42,6 +42,19 @@ pub struct CopyChunk {
 }
 
 impl CopyChunk {
+    /// A message of this size is not worth copying.
+    const LONG_BYTES: usize = 1 << 20;
+
+    /// If the last message is long, takes it out of [`messages`](Self::messages) and returns where it starts in the bytes.
+    pub fn take_long_end(&mut self) -> Option<usize> {
+        let start = self.ends.iter().rev().nth(1).copied().unwrap_or(0);
+        self.ends.pop_if(|end| *end - start >= Self::LONG_BYTES).map(|_| start)
+    }
+
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.bytes
+    }
+
     pub fn messages(&self) -> impl Iterator<Item = &[u8]> {
         let starts = std::iter::once(&0).chain(&self.ends);
         starts.zip(&self.ends).map(|(start, end)| &self.bytes[*start..*end])

@@ -2,15 +2,16 @@
 
 use super::{programs, role};
 use crate::execution::ExecContext;
+use crate::large_objects;
 use catalog::database::TRUSTED_OWNER;
 use catalog::keys::SequenceState;
 use catalog::shadowing::trust_mark;
 use catalog::temporary::TEMPORARY_SCHEMA;
-use catalog::{Catalog, CommentKey, VirtualTable, placement};
+use catalog::{Catalog, CommentKey, DatabaseDescriptor, VirtualTable, placement};
 use expr::Expr;
 use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
-    NewConstraint,
+    LargeObjectChange, NewConstraint,
 };
 use schema_changes::role::owned;
 use schema_changes::table::index_state;
@@ -46,6 +47,7 @@ pub(super) struct More {
     pub copy: Option<DatabaseCopy>,
     /// The rows of `pg_constraint` that an UPDATE has matched.
     pub updated_rows: usize,
+    pub large_objects: Option<large_objects::Change>,
 }
 
 pub(super) fn apply(
@@ -53,7 +55,7 @@ pub(super) fn apply(
     change: &mut CatalogChange,
     ctx: &ExecContext,
 ) -> SqlResult<More> {
-    let mut more = More::default();
+    let mut more = More { large_objects: large_objects::Change::of(plan, ctx), ..More::default() };
     match plan {
         DdlPlan::Skip { notice } => change.notice(notice.clone()),
         DdlPlan::CreateDatabase {
@@ -241,6 +243,17 @@ pub(super) fn apply(
             }
             warn_if_open("privileges are stored", &mut more, ctx);
         }
+        DdlPlan::LargeObjects(_, LargeObjectChange::Comment(Some(_))) => {
+            if ctx.catalog.database(ctx.database).is_some_and(|own| !own.large_objects.has_comments)
+            {
+                let note = |own: &mut DatabaseDescriptor| own.large_objects.has_comments = true;
+                namespace::alter_database(change, ctx.database, note)?;
+            }
+        }
+        DdlPlan::LargeObjects(_, LargeObjectChange::Grant(..)) => {
+            warn_if_open("privileges are stored", &mut more, ctx);
+        }
+        DdlPlan::LargeObjects(..) => {}
         DdlPlan::ReassignOwned { roles, to } => {
             roles.iter().try_for_each(|role| owned::reassign_owned(change, *role, *to))?;
         }
@@ -404,6 +417,9 @@ fn alter_type(
     change: &mut CatalogChange,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
+    if steps.iter().any(|step| matches!(step, TypeChange::Rename(_) | TypeChange::SetSchema(_))) {
+        extension::refuse_member(change, ty, "rename or move")?;
+    }
     let drops = |step: &TypeChange| matches!(step, TypeChange::DropAttribute { .. });
     for steps in steps.chunk_by(|step, next| !drops(step) && !drops(next)) {
         change.link_types()?;

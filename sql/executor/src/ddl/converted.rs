@@ -5,6 +5,7 @@ use super::{code_of, index_build};
 use crate::access::Cursor;
 use crate::execution::ExecContext;
 use crate::table_code::TableCode;
+use crate::write::large_values::{is_large, store};
 use catalog::TableDescriptor;
 use core_domain::{Key, ReadAt};
 use schema_changes::restore::{Conversion, Identifiers};
@@ -42,6 +43,9 @@ pub async fn convert_rows(
                 }
                 false => code.row_keys.of_row(row)?,
             };
+            if is_large(row) {
+                *row = store(ctx, &code, row).await?;
+            }
             rows.push(key.as_ref(), &code.encoder.encode(row));
         }
         if !rows.is_empty() {

@@ -10,6 +10,7 @@ use crate::write::{check_old_rows, check_partition_rows, violation};
 use catalog::ConstraintKind;
 use core_domain::{PackedRows, ReadAt};
 use datum::Datum;
+use expr::Needs;
 use schema_changes::Validation;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -39,7 +40,9 @@ pub async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlRes
             let code = code_of(table, ctx)?;
             let Some(ordinal) = code.table.ordinal(column) else { return Ok(()) };
             let mut cursor = Cursor::by_key_prefix(&code, &[], ReadAt::Latest)?;
-            while let Some(page) = cursor.next(ctx, &[ordinal], usize::MAX).await? {
+            while let Some(page) =
+                cursor.next_for(ctx, &[ordinal], usize::MAX, Needs::default).await?
+            {
                 ctx.check_cancel()?;
                 if page.iter().any(|found| found.row[ordinal].is_null()) {
                     return Err(contains_nulls(&code, ordinal));

@@ -268,6 +268,7 @@ fn command_row(
 fn privileges_row(plan: &DdlPlan, tag: &str, catalog: &Catalog) -> Option<Row> {
     let kind = match plan {
         DdlPlan::DefaultPrivileges { kind, .. } => format!("{}S", kind.word().to_uppercase()),
+        DdlPlan::LargeObjects(_, plan::LargeObjectChange::Grant(..)) => "LARGE OBJECT".to_owned(),
         DdlPlan::Grant { targets, .. } => match targets.first()?.0 {
             Securable::Schema(_) => "SCHEMA",
             Securable::Type(_) => "TYPE",

@@ -11,7 +11,7 @@ use crate::write::exclusion;
 use catalog::IndexId;
 use core_domain::{ReadAt, Span};
 use datum::Datum;
-use expr::EvalContext;
+use expr::{EvalContext, Needs};
 use parking_lot::Mutex;
 use sql_base::cpu::supervised;
 use sql_error::{SqlError, SqlResult};
@@ -103,10 +103,17 @@ impl Build {
             };
             ctx.check_cancel()?;
             let eval = ctx.eval();
-            while let Some(hit) = hits.take(code)? {
-                hit.decode(&wanted, &mut row)?;
-                let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
-                lend_entries(code, index, (&hit, &row), &eval, &mut scratch, push)?;
+            let needs = || Needs::columns(index.columns());
+            while hits.prepare(code, None, ctx.locked_values(), needs).await? {
+                while let Some(hit) = hits.take(code)? {
+                    hit.decode(&wanted, &mut row)?;
+                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                    lend_entries(code, index, (&hit, &row), &eval, &mut scratch, push)?;
+                }
+                // The entries of one page may be far larger than its rows.
+                if hits.left() > 0 {
+                    sorter.make_room();
+                }
             }
             if !sorter.make_room() {
                 self.unread.lock().extend(cursor.take_spans());

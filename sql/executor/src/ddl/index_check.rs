@@ -8,6 +8,7 @@ use crate::execution::ExecContext;
 use catalog::IndexId;
 use core_domain::{Key, ReadAt, ScanOptions, Span};
 use datum::Datum;
+use expr::Needs;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -49,10 +50,15 @@ pub(super) async fn check(table: u32, index: IndexId, ctx: &Arc<ExecContext>) ->
     while let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? {
         ctx.check_cancel()?;
         let eval = ctx.eval();
-        while let Some(hit) = hits.take(&code)? {
-            hit.decode(&wanted, &mut row)?;
-            let add = |key: &[u8], value: &[u8]| expected.add(hasher.hash_one((key, value)));
-            lend_entries(&code, own, (&hit, &row), &eval, &mut scratch, add)?;
+        while hits
+            .prepare(&code, None, ctx.locked_values(), || Needs::columns(own.columns()))
+            .await?
+        {
+            while let Some(hit) = hits.take(&code)? {
+                hit.decode(&wanted, &mut row)?;
+                let add = |key: &[u8], value: &[u8]| expected.add(hasher.hash_one((key, value)));
+                lend_entries(&code, own, (&hit, &row), &eval, &mut scratch, add)?;
+            }
         }
     }
 

@@ -240,6 +240,9 @@ impl SchemaChange {
             let ctx = Arc::new(ctx.with_catalog(self.catalog().clone(), &[]));
             Box::pin(template::copy_contents(copy, at, &ctx)).await?;
         }
+        if let Some(change) = &self.more.large_objects {
+            Box::pin(change.carry_out(ctx)).await?;
+        }
         carry_out(self.update, &self.more, ctx).await
     }
 }

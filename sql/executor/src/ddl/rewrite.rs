@@ -10,12 +10,14 @@ use super::sorter::Sorter;
 use super::{code_of, index_build};
 use crate::analyze::rewritten;
 use crate::execution::ExecContext;
+use crate::hits::Hit;
 use crate::statistics::sample::Sample;
 use crate::table_code::{TableCode, TableParts};
+use crate::write::large_values::{is_large, store};
 use catalog::Catalog;
 use catalog::rows::{Lineage, RowView};
 use datum::Datum;
-use expr::{BoundCast, EvalContext, Expr, Position};
+use expr::{BoundCast, EvalContext, Expr, Needs, Position};
 use plan::Check;
 use schema_changes::Rewrite;
 use schema_changes::table::column;
@@ -92,30 +94,42 @@ pub(super) async fn rewrite(
             false => 0..0,
         };
         let (eval, by_owner) = (ctx.eval(), as_owner.eval());
-        while let Some(hit) = hits.take(&from)? {
-            let stored =
-                hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
-            converter.convert(stored, lineage, &eval, &by_owner, &mut value)?;
-            sample.offer(&value)?;
-            match row_ids.next() {
-                Some(id) => code.row_keys.hidden(id).as_slice().clone_into(&mut key),
-                None => code.row_keys.write_of_row(&converter.row, &mut key)?,
-            }
-            for index in &code.indexes {
-                let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
-                index.lend_entry((&key, &converter.row), &by_owner, &mut entry, push)?;
-            }
-            if key > last {
-                loader.push(&key, &value);
-                std::mem::swap(&mut key, &mut last);
-            } else {
-                sorter.push(&key, &value);
-            }
-            if loader.is_full() {
-                loader.write_chunk().await?;
-            }
-            if !sorter.make_room() {
-                loader.merge(std::mem::replace(&mut sorter, Sorter::new(1)).finish()).await?;
+        while hits.prepare(&from, None, ctx.locked_values(), Needs::all).await? {
+            while let Some(hit) = hits.take(&from)? {
+                let stored =
+                    hit.row().ok_or_else(|| SqlError::internal("a rewrite has read no row"))?;
+                converter.convert((&hit, stored), &eval, &by_owner)?;
+                let with_pointers = match is_large(&converter.row) {
+                    true => Some(Box::pin(store(ctx, &code, &converter.row)).await?),
+                    false => None,
+                };
+                converter.encode(
+                    stored,
+                    with_pointers.as_ref().unwrap_or(&converter.row),
+                    lineage,
+                    &mut value,
+                )?;
+                sample.offer(&value)?;
+                match row_ids.next() {
+                    Some(id) => code.row_keys.hidden(id).as_slice().clone_into(&mut key),
+                    None => code.row_keys.write_of_row(&converter.row, &mut key)?,
+                }
+                for index in &code.indexes {
+                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                    index.lend_entry((&key, &converter.row), &by_owner, &mut entry, push)?;
+                }
+                if key > last {
+                    loader.push(&key, &value);
+                    std::mem::swap(&mut key, &mut last);
+                } else {
+                    sorter.push(&key, &value);
+                }
+                if loader.is_full() {
+                    loader.write_chunk().await?;
+                }
+                if !sorter.make_room() {
+                    loader.merge(std::mem::replace(&mut sorter, Sorter::new(1)).finish()).await?;
+                }
             }
         }
     }
@@ -191,21 +205,19 @@ impl<'a> Converter<'a> {
         }
     }
 
-    /// Fills `row`, and replaces the contents of `value` by the new row as it is stored.
+    /// Fills `row`.
     ///
     /// # Errors
     /// 23502, 23514, and those of the expressions.
     fn convert(
         &mut self,
-        stored: &RowView<'_>,
-        lineage: Lineage,
+        (hit, stored): (&Hit<'_>, &RowView<'_>),
         eval: &EvalContext<'_>,
         by_owner: &EvalContext<'_>,
-        value: &mut Vec<u8>,
     ) -> SqlResult<()> {
         let Self { from, to, row, is_copied, .. } = self;
         for ordinal in &self.old_ordinals {
-            self.old[*ordinal] = from.column(stored, *ordinal)?;
+            self.old[*ordinal] = hit.column(stored, *ordinal)?;
         }
         for (ordinal, source) in self.sources.iter().enumerate() {
             is_copied[ordinal] =
@@ -213,7 +225,7 @@ impl<'a> Converter<'a> {
             row[ordinal] = match *source {
                 Source::Computed(expr) => expr.eval(&self.old, eval)?,
                 Source::Copied(_) if is_copied[ordinal] => Datum::Null,
-                Source::Decoded(old) | Source::Copied(old) => from.column(stored, old)?,
+                Source::Decoded(old) | Source::Copied(old) => hit.column(stored, old)?,
             };
         }
         for (ordinal, expr) in self.generated {
@@ -228,6 +240,18 @@ impl<'a> Converter<'a> {
                 return Err(violated(to, &check.name));
             }
         }
+        Ok(())
+    }
+
+    /// Replaces the contents of `value` by the new row as it is stored. `row` has the columns that are not copied.
+    fn encode(
+        &self,
+        stored: &RowView<'_>,
+        row: &[Datum],
+        lineage: Lineage,
+        value: &mut Vec<u8>,
+    ) -> SqlResult<()> {
+        let Self { to, is_copied, .. } = self;
         value.clear();
         let is_whole = to.encoder.append_changed(stored, |at| !is_copied[at], row, lineage, value);
         is_whole.then_some(()).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Copies the rows, index entries and sequence values of a template into a new database, as they were at one timestamp.
+//! Copies the rows, index entries, large objects and sequence values of a template into a new database, as they were at one timestamp.
 //!
 //! Keys and values are copied without being decoded. The template's writers go on meanwhile.
 
@@ -7,7 +7,9 @@ use super::converted::convert_rows;
 use super::data::insert;
 use crate::execution::ExecContext;
 use crate::table_code::TableCode;
+use catalog::chunks::CHUNKS_INDEX;
 use catalog::keys::{SequenceState, sequence_key};
+use catalog::large_objects::Storage;
 use catalog::table::ROWS_INDEX;
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
 use schema_changes::DatabaseCopy;
@@ -30,6 +32,11 @@ pub(super) async fn copy_contents(
         {
             copy_table(*original, &code, read_at, ctx).await?;
         }
+    }
+    if let Some(Storage(id)) = ctx.catalog.database(restored.database).map(|own| Storage::of(own))
+        && let Some(original) = originals.get(&id)
+    {
+        copy_large_objects(Storage(*original), id, read_at, ctx).await?;
     }
     if let Some(table) = restored.tables.first() {
         insert(&*code_of(*table, ctx)?, PackedRows::default(), ctx).await?;
@@ -62,6 +69,25 @@ fn refuse_routines(code: &TableCode, ctx: &ExecContext) -> SqlResult<()> {
     Ok(())
 }
 
+async fn copy_large_objects(
+    original: Storage,
+    to: TableId,
+    read_at: ReadAt,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let (to, mut rest) = (Key::table_prefix(to), Some(original.span()));
+    while let Some(span) = rest {
+        ctx.check_cancel()?;
+        let page = ctx.txn.scan(&span, ScanOptions { read_at, ..ScanOptions::default() }).await?;
+        for (key, value) in page.rows {
+            ctx.txn.put([to.as_slice(), &key.as_slice()[to.len()..]].concat().into(), value)?;
+        }
+        ctx.txn.spill().await?;
+        rest = page.rest;
+    }
+    Ok(())
+}
+
 async fn copy_table(
     original: TableId,
     code: &TableCode,
@@ -70,7 +96,8 @@ async fn copy_table(
 ) -> SqlResult<()> {
     let (from, to) = (Key::table_prefix(original), Key::table_prefix(code.table.id));
     // The original may also have entries of an index that is being built.
-    let indexes = code.table.secondary_indexes().map(|index| index.id).chain([ROWS_INDEX]);
+    let indexes =
+        code.table.secondary_indexes().map(|index| index.id).chain([ROWS_INDEX, CHUNKS_INDEX]);
     let wanted: Vec<Key> = indexes.map(|index| Key::index_prefix(original, index)).collect();
     let (mut rest, mut moved) = (Some(Span::prefix(from.clone())), to.as_slice().to_vec());
     while let Some(span) = rest {

@@ -3,6 +3,7 @@
 use super::{Host, VectorizedEngine};
 use crate::current_rows::CurrentRow;
 use crate::displaced::{self, Displaced};
+use crate::large_values::ValueReader;
 use crate::profile::Profile;
 use crate::statistics::activity::Changes;
 use crate::table_code::TableCode;
@@ -105,6 +106,18 @@ impl ExecContext {
             return Ok(ReadAt::At(self.snapshot));
         }
         Ok(ReadAt::At(self.host.shared().kv.now().await?))
+    }
+
+    /// For the large values of rows that were read at `read_at`.
+    #[inline]
+    pub fn values_at(&self, read_at: ReadAt) -> ValueReader<'_> {
+        ValueReader { txn: &*self.txn, read_at, eval: self.eval() }
+    }
+
+    /// For the large values of rows that a lock has returned.
+    #[inline]
+    pub fn locked_values(&self) -> ValueReader<'_> {
+        self.values_at(ReadAt::Latest)
     }
 
     /// For evaluating expressions on rows.

@@ -10,6 +10,7 @@ use crate::table_code::TableCodes;
 use crate::vector_queue::Backlog;
 use async_trait::async_trait;
 use catalog::{Catalog, Oid, Rights, TableDescriptor, VirtualTable};
+use core_domain::TableId;
 use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
@@ -19,7 +20,10 @@ use settings::{Delegate, Effective, Restriction, Settings};
 use sql_base::Row;
 use sql_base::limits::{Deadline, Limits};
 use sql_error::{Notice, SqlResult};
+use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use system_tables::{RangeInfo, Sought, VirtualContext};
 
 /// What all executions of a process share.
@@ -32,6 +36,10 @@ pub struct Shared {
     pub vectorized: Box<dyn VectorizedEngine>,
     pub vector_cache: Arc<vector_tree::Cache>,
     pub vector_backlog: Arc<Backlog>,
+    /// Tells apart the large values that one transaction stores.
+    pub(crate) stored_values: AtomicU32,
+    /// What is left of this node's block of OIDs, by the storage of a database's large objects.
+    pub(crate) large_object_oids: Mutex<HashMap<TableId, Range<Oid>>>,
 }
 
 datum::thread_safe!(Shared);
@@ -50,6 +58,8 @@ impl Shared {
             statistics: Arc::default(),
             vector_cache: Arc::new(vector_tree::Cache::new(0)),
             vector_backlog: Arc::default(),
+            stored_values: AtomicU32::new(0),
+            large_object_oids: Mutex::default(),
             kv,
         }
     }

@@ -1,9 +1,10 @@
 //! The interface of an operator, and the handle through which its reader pulls from it.
 
 use super::QueryContext;
+use crate::large_values::has_externals;
 use async_trait::async_trait;
-use expr::Expr;
 use expr::work::STEP;
+use expr::{Expr, Needs};
 use plan::physical::{Node, Op};
 use plan::stack::{Deep, with_stack};
 use sql_base::Row;
@@ -27,7 +28,7 @@ pub trait Operator: Send + Sync {
     /// The next rows; none means that it is to be called again. It is not called after the end.
     ///
     /// An operator that calls functions or locks rows does so for no more rows than it takes to give `wanted`. Others
-    /// may give more.
+    /// may give more. The rows may have external values.
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch;
 
     /// Offers it to leave out its first `rows`, if that is cheaper than making them. Returns whether it will.
@@ -87,8 +88,29 @@ impl Input {
         Self { node: self.node.clone(), operator, ahead, has_begun: self.has_begun }
     }
 
-    /// From one to `wanted` rows.
+    /// From one to `wanted` rows, with all their values.
+    #[inline]
     pub async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
+        self.next_for(context, wanted, Needs::all).await
+    }
+
+    /// The same for an operator that only passes on the values that it has no `needs` of. Those may stay external, and are fetched
+    /// for the rows that reach a later reader.
+    pub(crate) async fn next_for(
+        &mut self,
+        context: &QueryContext,
+        wanted: usize,
+        needs: impl FnOnce() -> Needs,
+    ) -> Batch {
+        let Some(mut rows) = self.next_as_given(context, wanted).await? else { return Ok(None) };
+        if rows.iter().any(|row| has_externals(row)) {
+            let fetched = context.values().fetch_batch(&mut rows, needs).await?;
+            self.unread(context, rows.split_off(fetched));
+        }
+        Ok(Some(rows))
+    }
+
+    async fn next_as_given(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let wanted = wanted.max(1);
         while self.ahead.is_empty() {
             let Some(operator) = &mut self.operator else { return Ok(None) };

@@ -1,6 +1,7 @@
 //! What an operator runs with. It is passed to every call, since a cursor outlives the statement that began it.
 
 use super::{ExecContext, Fragment, Frame, SharedScan, Unfetched};
+use crate::large_values::ValueReader;
 use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::OwnedContext;
@@ -47,6 +48,12 @@ impl QueryContext {
             true => REMOTE_ROWS_MIN,
             false => wanted,
         }
+    }
+
+    /// For the large values of the rows that its operators read.
+    #[inline]
+    pub(crate) fn values(&self) -> ValueReader<'_> {
+        ValueReader { txn: &*self.exec.txn, read_at: self.exec.read_at, eval: self.eval.borrow() }
     }
 
     pub(crate) fn has_called_other_nodes(&self) -> bool {

@@ -15,9 +15,10 @@ pub use list::rows_in;
 pub use merge::Merge;
 
 use crate::hits::Hits;
+use crate::large_values::ValueReader;
 use crate::table_code::TableCode;
 use datum::Datum;
-use expr::{EvalContext, Expr};
+use expr::{EvalContext, Expr, Needs};
 use plan::access::inverted::{Postings, Search, TermQuery};
 use sql_error::SqlResult;
 
@@ -73,11 +74,17 @@ fn evaluate_for(
 
 impl Recheck {
     /// Those of `hits` that satisfy the condition.
-    pub fn apply(&self, hits: Hits, code: &TableCode, eval: &EvalContext<'_>) -> SqlResult<Hits> {
+    pub async fn apply(
+        &self,
+        hits: Hits,
+        code: &TableCode,
+        values: ValueReader<'_>,
+    ) -> SqlResult<Hits> {
         let (ordinals, mut row) = (self.condition.columns(), vec![Datum::Null; code.width()]);
-        hits.filtered(code, |hit| {
+        hits.filtered(code, (values, || Needs::of([&self.condition])), |hit| {
             hit.decode(&ordinals, &mut row)?;
-            self.condition.holds(&row, eval)
+            self.condition.holds(&row, &values.eval)
         })
+        .await
     }
 }

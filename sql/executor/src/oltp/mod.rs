@@ -15,6 +15,8 @@ pub use to_fetch::ToFetch;
 
 use crate::access::{Cursor, Found};
 use crate::execution::ExecContext;
+use crate::hits::Hits;
+use crate::large_values::has_externals;
 use crate::projection::passes;
 use crate::rows::compare_keys;
 use crate::stored_row::{Picked, StoredRow};
@@ -24,7 +26,7 @@ use crate::{calls, row_locks};
 use async_trait::async_trait;
 use core_domain::{LockMode, LockedValue};
 use datum::Datum;
-use expr::{EvalContext, Expr};
+use expr::{EvalContext, Expr, Needs};
 use plan::{Access, OltpPlan, SortKey};
 use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
@@ -71,25 +73,23 @@ pub async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowSt
     let first = match picked(plan) {
         None => page(plan, &code, &mut cursor, &mut window, ctx).await?,
         Some(ordinals) => {
-            let mut hits = cursor
+            let hits = cursor
                 .hits(ctx, window.wanted().min(FIRST_PAGE_ROWS_MAX))
                 .await?
                 .unwrap_or_default();
             cursor.report(ctx);
             ctx.check_cancel()?;
-            let picked = Arc::new(Picked { code: code.clone(), ordinals });
-            let stored = |value| StoredRow { value, picked: picked.clone() };
-            window.skip -= hits.skip(usize::try_from(window.skip).unwrap_or(usize::MAX)) as u64;
-            let mut rows = Vec::with_capacity(hits.left());
-            while let Some(hit) = hits.take(&code)? {
-                rows.extend(hit.stored().map(stored));
+            if hits.has_external(&code, &ordinals) {
+                cursor.unread(hits);
+                Box::pin(page(plan, &code, &mut cursor, &mut window, ctx)).await?
+            } else {
+                let rows = stored_rows(hits, Picked { code: code.clone(), ordinals }, &mut window)?;
+                if window.is_over() || cursor.is_at_end() {
+                    return Ok(RowStream::stored(rows));
+                }
+                let rows = rows.iter().map(StoredRow::decode).collect::<SqlResult<_>>()?;
+                Page { rows, rest: Vec::new(), more: true }
             }
-            let rows = window.cut(rows);
-            if window.is_over() || cursor.is_at_end() {
-                return Ok(RowStream::stored(rows));
-            }
-            let rows = rows.iter().map(StoredRow::decode).collect::<SqlResult<_>>()?;
-            Page { rows, rest: Vec::new(), more: true }
         }
     };
     match first {
@@ -105,6 +105,17 @@ pub async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowSt
             more,
         }))),
     }
+}
+
+/// What `window` leaves of `hits`.
+fn stored_rows(mut hits: Hits, picked: Picked, window: &mut Window) -> SqlResult<Vec<StoredRow>> {
+    let picked = Arc::new(picked);
+    window.skip -= hits.skip(usize::try_from(window.skip).unwrap_or(usize::MAX)) as u64;
+    let mut rows = Vec::with_capacity(hits.left());
+    while let Some(hit) = hits.take(&picked.code)? {
+        rows.extend(hit.stored().map(|value| StoredRow { value, picked: picked.clone() }));
+    }
+    Ok(window.cut(rows))
 }
 
 /// The columns by ordinal, if the plan only picks some of each row of a span.
@@ -188,7 +199,8 @@ async fn page(
     let eval = ctx.eval();
     loop {
         let hint = if plan.filter.is_some() { usize::MAX } else { window.wanted() };
-        let Some(found) = cursor.next(ctx, &plan.columns, hint).await? else {
+        let needs = || Needs::of(&plan.filter);
+        let Some(found) = cursor.next_for(ctx, &plan.columns, hint, needs).await? else {
             return Ok(Page { rows: Vec::new(), rest: Vec::new(), more: false });
         };
         ctx.check_cancel()?;
@@ -284,8 +296,9 @@ async fn project_batch(
     let computes = exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
     let (mut out, mut bytes, eval) = (Vec::with_capacity(found.len()), 0, ctx.eval());
     let mut computed = Computed::default();
+    let fetched = ctx.values_at(ctx.read_at).fetch_batch(found, || Needs::of(exprs)).await?;
     while bytes < batch_bytes_max()
-        && let Some(next) = found.get(out.len())
+        && let Some(next) = found[..fetched].get(out.len())
     {
         let row = calls::project(exprs, &next.row, &eval, ctx).await?;
         if computes {
@@ -368,7 +381,7 @@ async fn lock(
     let eval = ctx.eval();
     let keys = found.iter().map(Found::key_to_lock).collect::<Result<Vec<_>, _>>()?;
     let locked = row_locks::lock(ctx, code, &keys, wanted).await?;
-    let mut kept = Vec::with_capacity(found.len());
+    let (mut kept, memory) = (Vec::with_capacity(found.len()), Kept::new());
     for (found, locked) in found.into_iter().zip(locked) {
         let LockedValue::Locked { value: Some(value), committed_at, .. } = locked else { continue };
         if wanted.mode == LockMode::KeyShare
@@ -378,7 +391,17 @@ async fn lock(
             kept.push(found);
             continue;
         }
-        let row = code.decode_all(&value)?;
+        let mut row = code.decode_all(&value)?;
+        let needs = || {
+            cursor
+                .needs_to_admit()
+                .and(&plan.filter)
+                .and_columns(plan.project.iter().flat_map(Expr::columns))
+        };
+        if has_externals(&row) {
+            ctx.locked_values().fetch_row(&mut row, needs).await?;
+            memory.bytes(row_bytes(&row))?;
+        }
         // A volatile filter is not asked twice about one version of a row.
         let filter =
             plan.filter.as_ref().filter(|own| committed_at > ctx.snapshot || !own.is_volatile());

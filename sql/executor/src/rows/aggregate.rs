@@ -9,6 +9,7 @@ use super::{CallShape, GroupState, shape_of};
 use crate::execution::{ALL, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
+use expr::{Expr, Needs};
 use plan::optimize::Executor;
 use plan::physical::{self, Node};
 use sql_base::Row;
@@ -61,7 +62,8 @@ impl Aggregate {
     /// The groups that a batch of a presorted input completes.
     async fn next_runs(&mut self, context: &QueryContext, wanted: usize) -> SqlResult<Vec<Row>> {
         self.batch_rows = wanted.saturating_add(1).max(self.batch_rows.saturating_mul(2));
-        let Some(rows) = self.input.next(context, self.batch_rows).await? else {
+        let needs = || needs(&self.groups.plan);
+        let Some(rows) = self.input.next_for(context, self.batch_rows, needs).await? else {
             self.is_done = true;
             return self.groups.finish(context);
         };
@@ -85,7 +87,9 @@ impl Aggregate {
         // The states of a user-defined aggregate cannot be merged after a spill.
         let can_spill = self.groups.plan.calls.iter().all(|call| call.function.routine.is_none());
         let may_hand_over = can_spill && !self.groups.plan.groups.is_empty() && !is_row_only();
-        while let Some(rows) = self.input.next(context, ALL).await? {
+        while let Some(rows) =
+            self.input.next_for(context, ALL, || needs(&self.groups.plan)).await?
+        {
             if !may_hand_over {
                 rows.iter().try_for_each(|row| self.groups.add(row, context))?;
                 continue;
@@ -118,6 +122,20 @@ impl Aggregate {
         self.input.unread(context, rows);
         self.handed_over = Some(Vectorized::resuming(&self.node, self.input.take()));
     }
+}
+
+fn needs(plan: &physical::Aggregate) -> Needs {
+    plan.calls.iter().fold(Needs::of(&plan.groups), |needs, call| {
+        // Groups may be handed to the vectorized executor, which takes no external values.
+        let is_unread = plan.groups.is_empty() && is_plain_count(call);
+        let read = call.args.iter().filter(|arg| !is_unread || !matches!(arg, Expr::Column { .. }));
+        needs.and(read.chain(call.order.iter().map(|key| &key.expr)).chain(&call.filter))
+    })
+}
+
+/// It only tests its argument for NULL.
+fn is_plain_count(call: &plan::AggregateCall) -> bool {
+    call.function.def.name == "count" && call.function.routine.is_none() && !call.distinct
 }
 
 #[async_trait]
@@ -189,6 +207,11 @@ impl Groups {
             self.arguments.clear();
             for expr in call.args.iter().chain(call.order.iter().map(|key| &key.expr)) {
                 self.arguments.push(expr.eval(row, &eval)?);
+            }
+            if let Some(value @ Datum::External(_)) = self.arguments.first_mut()
+                && is_plain_count(call)
+            {
+                *value = Datum::Bool(true);
             }
             let before = state.size_bytes();
             state.update(&self.arguments, &eval)?;

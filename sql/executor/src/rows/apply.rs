@@ -9,6 +9,7 @@ use crate::execution::{BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext}
 use crate::prefetch::Prefetched;
 use async_trait::async_trait;
 use datum::{Datum, codec};
+use expr::Needs;
 use plan::ApplyKind;
 use plan::physical::{self, Read};
 use sql_base::Row;
@@ -204,7 +205,16 @@ impl Apply {
 impl Operator for Apply {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         if self.pending.len() == 0 && self.lateral.is_none() {
-            let Some(rows) = self.left.next(context, wanted).await? else { return Ok(None) };
+            let needs = || {
+                let plan = &self.plan;
+                let tested =
+                    plan.kind.clone().test_mut().map(|test| test.columns()).unwrap_or_default();
+                let hashed = plan.hashed.iter().map(|(left, _)| left);
+                Needs::of(plan.bindings.iter().chain(&plan.guard).chain(hashed)).and_columns(tested)
+            };
+            let Some(rows) = self.left.next_for(context, wanted, needs).await? else {
+                return Ok(None);
+            };
             self.pending = rows.into_iter();
             if let ReadAhead::On(_, prefetched) | ReadAhead::Off(prefetched) = &mut self.ahead {
                 *prefetched = None;

@@ -7,7 +7,7 @@ use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryCon
 use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
-use expr::{EvalContext, Expr};
+use expr::{EvalContext, Expr, Needs};
 use plan::physical::{Join, JoinMethod, JoinType};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
@@ -172,6 +172,17 @@ impl Table {
     }
 }
 
+/// What a join reads of its left or its right rows.
+pub(super) fn needs(plan: &Join, is_left: bool) -> Needs {
+    let width = plan.left.fields.len();
+    let tested = plan.filter.iter().flat_map(Expr::columns);
+    let keys = plan.on.iter().map(|(left, right)| if is_left { left } else { right });
+    Needs::of(keys).and_columns(tested.filter_map(|at| match is_left {
+        true => (at < width).then_some(at),
+        false => at.checked_sub(width),
+    }))
+}
+
 /// Tests `filter` on [left][right], which it leaves in `pair`.
 fn passes(
     filter: Option<&Expr>,
@@ -249,7 +260,9 @@ impl Operator for HashJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let table = &mut self.table;
         if let Some(mut build) = self.build.take() {
-            while let Some(rows) = build.next(context, ALL).await? {
+            while let Some(rows) =
+                build.next_for(context, ALL, || needs(&table.plan, table.is_left)).await?
+            {
                 table.extend(rows, &context.eval.borrow())?;
             }
             if table.len() == 0
@@ -259,7 +272,11 @@ impl Operator for HashJoin {
             }
         }
         if self.probes.is_empty() {
-            match self.probe.next(context, wanted).await? {
+            match self
+                .probe
+                .next_for(context, wanted, || needs(&table.plan, !table.is_left))
+                .await?
+            {
                 Some(rows) => self.probes.waiting = rows.into(),
                 None if table.keeps_unmatched() && self.swept < table.len() => {
                     let range = self.swept..table.len().min(self.swept + BATCH_ROWS);

@@ -23,7 +23,7 @@ use async_trait::async_trait;
 use catalog::TableDescriptor;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
-use expr::Expr;
+use expr::{Expr, Needs};
 use parking_lot::Mutex;
 use plan::{Rel, RelNode, RowLock, RowSource, SourceId, SourceRows, physical};
 use sql_base::Row;
@@ -254,7 +254,9 @@ async fn lock_source(
                 {
                     continue;
                 }
-                Some(reordered(&code.decode_all(&value)?, &code.table, table))
+                let mut row = code.decode_all(&value)?;
+                exec.locked_values().fetch_row(&mut row, Needs::all).await?;
+                Some(reordered(&row, &code.table, table))
             }
             LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,
         };

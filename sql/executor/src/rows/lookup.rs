@@ -3,11 +3,12 @@
 //! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
 //! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
 
-use super::join::{Probes, Table};
+use super::join::{self, Probes, Table};
 use super::read::Reader;
 use super::read_sizes::ReadSizes;
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
+use expr::Needs;
 use plan::Access;
 use plan::physical::{Join, JoinType, Op};
 use sql_base::Row;
@@ -105,7 +106,8 @@ impl LookupJoin {
         reader.seek(context, rows.iter().map(Vec::as_slice))?;
         let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
         let mut bytes = 0;
-        while let Some(partners) = reader.next(context, rows_max).await? {
+        while let Some(mut partners) = reader.next(context, rows_max).await? {
+            context.values().fetch(&mut partners, || join::needs(&self.plan, false)).await?;
             bytes += partners.iter().map(|row| row_bytes(row)).sum::<usize>();
             self.table.extend(partners, &context.eval.borrow())?;
             if self.table.len() > rows_max || bytes > PARTNER_BYTES_MAX {
@@ -129,7 +131,10 @@ impl LookupJoin {
             }
         };
         let needs_one = matches!(self.plan.kind, JoinType::Semi | JoinType::Anti);
-        let partners = reader.next(context, if needs_one { 1 } else { wanted }).await?;
+        let mut partners = reader.next(context, if needs_one { 1 } else { wanted }).await?;
+        if let Some(partners) = &mut partners {
+            context.values().fetch(partners, || join::needs(&self.plan, false)).await?;
+        }
         reader.count(context, 0, partners.as_ref().map_or(0, Vec::len));
         let (eval, is_last, mut out) = (context.eval.borrow(), partners.is_none(), Vec::new());
         self.table.clear();
@@ -145,6 +150,13 @@ impl LookupJoin {
     }
 }
 
+fn needs_of_left(plan: &Join) -> Needs {
+    let Op::Read(read) = &plan.right.op else { return Needs::all() };
+    let mut access = read.access.clone();
+    join::needs(plan, true)
+        .and_columns(access.exprs_mut().into_iter().flat_map(|key| key.columns()))
+}
+
 fn fetches_rows(access: &Access) -> bool {
     matches!(access, Access::Index { covering: false, .. }) && !access.is_by_row_key()
 }
@@ -158,7 +170,10 @@ impl Operator for LookupJoin {
         }
         if self.probes.is_empty() && self.single.is_none() && self.singles.is_empty() {
             let count = self.batch_sizes.next(context, wanted, BATCH_GROWTH, self.batch_rows_max);
-            let Some(rows) = self.left.next(context, count).await? else { return Ok(None) };
+            let needs = || needs_of_left(&self.plan);
+            let Some(rows) = self.left.next_for(context, count, needs).await? else {
+                return Ok(None);
+            };
             self.batch_sizes.count(rows.len(), 0);
             self.is_batching = self.is_batching && self.load(context, &rows, wanted).await?;
             *if self.is_batching { &mut self.probes.waiting } else { &mut self.singles } =

@@ -13,13 +13,13 @@ use crate::stored_filter::StoredFilter;
 use crate::table_code::TableCode;
 use async_trait::async_trait;
 use datum::Datum;
-use expr::Expr;
 use expr::work::STEP;
+use expr::{Expr, Needs};
 use plan::physical::{Division, Node, Read};
 use sql_base::Row;
 use sql_base::memory::batch_bytes_max;
 use sql_error::{SqlError, SqlResult};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The first page has as many rows as are wanted; each further one at most this many times more.
 const PAGE_GROWTH: usize = 4;
@@ -43,15 +43,23 @@ pub struct Reader {
 struct Filter {
     code: Arc<TableCode>,
     stored: Arc<StoredFilter>,
-    /// What is left to test of a stored row, and of an index entry.
+    /// What is left to test of a stored row.
     of_row: Option<Condition>,
-    of_entry: Option<Condition>,
+    /// For an index entry, and for a row with external values. It is made when it is first needed.
+    whole: OnceLock<Option<Condition>>,
 }
 
 struct Condition {
     expr: Expr,
     ordinals: Vec<usize>,
     calls_routine: bool,
+}
+
+impl Condition {
+    fn new(expr: Expr, context: &QueryContext) -> Self {
+        let calls_routine = context.exec.calls_routines && expr.calls_routine();
+        Self { ordinals: expr.columns(), calls_routine, expr }
+    }
 }
 
 impl Reader {
@@ -81,18 +89,11 @@ impl Reader {
                 let (code, whole) = (exec.code(&self.plan.table)?, self.plan.filter.as_ref());
                 let (stored, rest) =
                     StoredFilter::split(whole, Some(&self.plan.columns), &code, &eval);
-                let condition = |expr: Expr| Condition {
-                    ordinals: expr.columns(),
-                    calls_routine: exec.calls_routines && expr.calls_routine(),
-                    expr,
-                };
-                let of_entry =
-                    whole.filter(|_| !self.plan.access.is_by_row_key()).cloned().map(condition);
                 self.filter.insert(Filter {
                     code,
                     stored: Arc::new(stored),
-                    of_row: rest.map(condition),
-                    of_entry,
+                    of_row: rest.map(|rest| Condition::new(rest, context)),
+                    whole: OnceLock::new(),
                 })
             }
         };
@@ -148,11 +149,12 @@ impl Reader {
     }
 
     /// Hands up to `wanted` rows of one page to `sink`, with room to decode them by ordinal, and returns how many. `None`
-    /// if there was nothing left to read.
+    /// if there was nothing left to read. For [`Use::Rows`], the values of the output may be external.
     pub async fn fill(
         &mut self,
         context: &QueryContext,
         wanted: usize,
+        by: Use,
         mut sink: impl FnMut(&Hit<'_>, &mut [Datum]) -> SqlResult<()> + Send,
     ) -> SqlResult<Option<usize>> {
         let has_read = self.read_page(context, wanted).await?;
@@ -162,12 +164,19 @@ impl Reader {
         let eval = context.eval.borrow();
         eval.charge(STEP * self.hits.left().min(wanted))?;
         let (mut given, mut bytes, bytes_max) = (0, 0, batch_bytes_max());
-        let unread = self.hits.left();
+        let (unread, plan) = (self.hits.left(), &self.plan);
+        let output = plan.columns.iter().copied().filter(|_| by == Use::Arrays);
+        let needs = || Needs::of(&plan.filter).and_columns(output);
+        self.hits.prepare(&filter.code, Some(&filter.stored), context.values(), needs).await?;
         while given < wanted
             && bytes < bytes_max
             && let Some(hit) = self.hits.take(&filter.code)?
         {
-            let rest = if hit.row().is_some() { &filter.of_row } else { &filter.of_entry };
+            let whole = || plan.filter.clone().map(|whole| Condition::new(whole, context));
+            let rest = match hit.row() {
+                Some(row) if !row.has_externals() => &filter.of_row,
+                _ => filter.whole.get_or_init(whole),
+            };
             let mut passes = cursor.passes(&hit)?;
             if let Some(rest) = rest.as_ref().filter(|_| passes) {
                 hit.decode(&rest.ordinals, &mut self.scratch)?;
@@ -203,7 +212,7 @@ impl Reader {
         wanted: usize,
     ) -> SqlResult<Option<usize>> {
         if self.plan.filter.is_some() {
-            return self.fill(context, wanted, |_, _| Ok(())).await;
+            return self.fill(context, wanted, Use::Rows, |_, _| Ok(())).await;
         }
         if !self.read_page(context, wanted).await? {
             return Ok(None);
@@ -248,7 +257,7 @@ impl Operator for Reader {
             );
             Ok(())
         };
-        let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), sink).await?;
+        let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), Use::Rows, sink).await?;
         Ok(given.map(|_| rows))
     }
 

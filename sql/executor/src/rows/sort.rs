@@ -11,7 +11,7 @@ use super::streaming::counts;
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use datum::Datum;
-use expr::Expr;
+use expr::{Expr, Needs};
 use plan::SortKey;
 use plan::physical::{self, Node};
 use sql_base::Row;
@@ -168,7 +168,10 @@ impl Operator for Sort {
         let unordered_scans = context.exec.unordered_scans.load(Relaxed);
         let batch = match self.batch_rows {
             0 => None,
-            rows => self.input.next(context, rows).await?,
+            rows => {
+                let needs = || Needs::of(self.plan.keys.iter().map(|key| &key.expr));
+                self.input.next_for(context, rows, needs).await?
+            }
         };
         self.has_lost_order |= context.exec.unordered_scans.load(Relaxed) != unordered_scans;
         let Some(rows) = batch else {

@@ -5,7 +5,7 @@ use crate::calls;
 use crate::execution::{ALL, Batch, Demand, Input, Operator, QueryContext};
 use crate::projection::project;
 use async_trait::async_trait;
-use expr::Expr;
+use expr::{Expr, Needs};
 use plan::physical::{self, Node};
 use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
@@ -26,7 +26,10 @@ impl Filter {
 #[async_trait]
 impl Operator for Filter {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
+        let needs = || Needs::of([&*self.predicate]);
+        let Some(rows) = self.input.next_for(context, wanted, needs).await? else {
+            return Ok(None);
+        };
         let (eval, mut passed) = (context.eval.borrow(), Vec::new());
         for row in rows {
             let holds = match context.exec.calls_routines {
@@ -79,7 +82,7 @@ impl Gate {
 impl Operator for Gate {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         self.test(context).await?;
-        self.input.next(context, wanted).await
+        self.input.next_for(context, wanted, Needs::default).await
     }
 
     async fn find(&mut self, context: &QueryContext) -> SqlResult<()> {
@@ -111,7 +114,11 @@ impl Project {
 impl Operator for Project {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         if self.pending.len() == 0 {
-            let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
+            let needs =
+                || Needs::of(self.exprs.iter().filter(|expr| !matches!(expr, Expr::Column { .. })));
+            let Some(rows) = self.input.next_for(context, wanted, needs).await? else {
+                return Ok(None);
+            };
             self.pending = rows.into_iter();
         }
         self.computed = Computed::default();
@@ -226,7 +233,10 @@ impl Operator for Limit {
             self.counts = Some((skip, left));
         }
         let asked = skip.saturating_add(left.min(wanted));
-        let Some(mut rows) = self.input.next(context, asked).await? else { return Ok(None) };
+        let needs = || Needs::of(self.plan.ties.iter().flatten().map(|key| &key.expr));
+        let Some(mut rows) = self.input.next_for(context, asked, needs).await? else {
+            return Ok(None);
+        };
         let skipped = skip.min(rows.len());
         rows.drain(..skipped);
         self.counts = Some((skip - skipped, left - rows.len()));
@@ -271,7 +281,7 @@ impl Append {
 impl Operator for Append {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         if let Some(current) = &mut self.current
-            && let Some(rows) = current.next(context, wanted).await?
+            && let Some(rows) = current.next_for(context, wanted, Needs::default).await?
         {
             return Ok(Some(rows));
         }
@@ -320,7 +330,9 @@ impl Sample {
 impl Operator for Sample {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let (percent, mut state) = self.state.map_or_else(|| self.begin(context), Ok)?;
-        let Some(mut rows) = self.input.next(context, wanted).await? else { return Ok(None) };
+        let Some(mut rows) = self.input.next_for(context, wanted, Needs::default).await? else {
+            return Ok(None);
+        };
         // splitmix64, so that one seed always gives one sample.
         rows.retain(|_| {
             state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);

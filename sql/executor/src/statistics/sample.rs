@@ -7,7 +7,7 @@
 
 use super::combinations::GroupSample;
 use super::summary::{Column, ColumnSample, summarize};
-use catalog::rows::{RowEncoder, RowView, Slot, decode_missing};
+use catalog::rows::{RowEncoder, RowView, Slot, decode_missing, has_externals, read_pointer};
 use catalog::statistics::{Analysis, ColumnStatistics, GroupStatistics, TableStatistics};
 use catalog::{ColumnId, IndexDescriptor, IndexState, TableDescriptor};
 use core_domain::{Span, SpansPage, Timestamp};
@@ -180,7 +180,7 @@ impl Sample {
     }
 
     fn without_wide_values(&self, value: &[u8]) -> SqlResult<SampledRow> {
-        if value.len() <= VALUE_BYTES_MAX {
+        if value.len() <= VALUE_BYTES_MAX && !has_externals(value) {
             return Ok(SampledRow { value: value.into(), wide: Box::default() });
         }
         let view = RowView::new(value)?;
@@ -202,6 +202,7 @@ impl Sample {
         let column = &self.table.columns[ordinal];
         Ok(match (view.slot(usize::from(column.id.0) - 1)?, &column.missing) {
             (Slot::Null, _) | (Slot::Absent, None) => Cell::Null,
+            (Slot::External(pointer), _) => Cell::Wide(read_pointer(pointer)?.bytes as usize),
             (Slot::Payload(bytes), _) if bytes.len() > VALUE_BYTES_MAX => Cell::Wide(bytes.len()),
             (Slot::Payload(bytes), _) => {
                 Cell::Value(codec::read_datum(&column.ty.ty, bytes)?, bytes.len())

@@ -1,6 +1,7 @@
 //! A vector index and its table, as one transaction reads them.
 
 use crate::execution::{ExecContext, Shared};
+use crate::large_values::ValueReader;
 use crate::profile::ReadCounts;
 use crate::table_code::{IndexCode, TableCode, VectorCode};
 use crate::vector_queue::QueueReader;
@@ -8,6 +9,7 @@ use async_trait::async_trait;
 use catalog::IndexId;
 use core_domain::{Key, KvTransaction, ReadAt, Timestamp, Value};
 use datum::{Datum, PgVersion, TypeContext};
+use expr::Needs;
 use expr::{EvalContext, NoSession};
 use parking_lot::Mutex;
 use sql_base::cpu;
@@ -120,9 +122,10 @@ impl<'a> Snapshot<'a> {
             let bytes: usize = values.iter().flatten().map(Value::len).sum();
             for (at, stored) in (start..).zip(values) {
                 let Some(stored) = stored else { continue };
-                if let Some(value) =
-                    self.indexed_value(&self.code.decode(&stored, &self.columns)?)?
-                {
+                let mut row = self.code.decode(&stored, &self.columns)?;
+                let large = ValueReader { txn: self.txn, read_at: self.read_at, eval: self.eval() };
+                large.fetch_row(&mut row, Needs::all).await?;
+                if let Some(value) = self.indexed_value(&row)? {
                     visit(at, stored, value)?;
                 }
             }

@@ -4,7 +4,7 @@
 
 use super::children::Children;
 use super::referential::{Changed, assigned, counterpart, keeps_key, parent_key, same};
-use super::{Change, Effects, Modifier, Rules, routing, violation};
+use super::{Change, Doomed, Effects, Modifier, Rules, routing, violation};
 use crate::access::Found;
 use crate::deferred::Reference;
 use crate::execution::ExecContext;
@@ -187,10 +187,12 @@ impl Effects {
         let mut modifier = Modifier::new(ctx, root.clone(), rules, &[TriggerEvent::Delete], self);
         modifier.begin().await?;
         let rows = children.lock(found, LockMode::Exclusive, usize::MAX, ctx).await?;
-        let rows = rows
-            .into_iter()
-            .map(|(found, _)| (found.key, routing::convert(found.row, children.code, root)));
-        for batch in modifier.batches(rows.collect()) {
+        let rows = rows.into_iter().map(|(found, _, externals)| Doomed {
+            key: found.key,
+            row: routing::convert(found.row, children.code, root),
+            externals,
+        });
+        for batch in modifier.batches_of_locked(rows.collect(), |doomed| &doomed.externals) {
             modifier.delete(children.code, batch).await?;
         }
         modifier.end().await
@@ -219,16 +221,16 @@ impl Effects {
         };
         let rows = children.lock(found, mode, usize::MAX, ctx).await?;
         let mut some_stay = false;
-        for batch in modifier.batches(rows) {
+        for batch in modifier.batches_of_locked(rows, |(.., externals)| externals) {
             let mut changes = Vec::with_capacity(batch.len());
-            for (found, lineage) in batch {
+            for (found, lineage, externals) in batch {
                 let mut new = found.row.clone();
                 for at in set {
                     new[columns[*at]] = value(*at)?;
                 }
                 some_stay |= same(&leaf.table, columns, &found.row, &new);
                 let [old, new] = [found.row, new].map(|row| routing::convert(row, leaf, root));
-                changes.push(Change { key: found.key, old, lineage, new });
+                changes.push(Change { key: found.key, old, lineage, externals, new });
             }
             modifier.update(leaf, changes).await?;
         }

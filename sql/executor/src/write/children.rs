@@ -5,9 +5,10 @@ use super::{CHUNK_ROWS, exclusion, lock_refused};
 use crate::access::{Cursor, Found};
 use crate::execution::ExecContext;
 use crate::table_code::{IndexCode, TableCode};
-use catalog::rows::Lineage;
+use catalog::rows::{Externals, Lineage, externals_of};
 use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{Datum, RangeSet, eq_as};
+use expr::Needs;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::SqlResult;
 use std::collections::HashSet;
@@ -72,7 +73,7 @@ impl<'a> Children<'a> {
         };
         let all: Vec<usize> = (0..code.width()).collect();
         let mut found = Vec::new();
-        while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+        while let Some(page) = cursor.next_for(ctx, &all, usize::MAX, || self.needs()).await? {
             ctx.check_cancel()?;
             for row in page.into_iter().filter(|found| self.have(&found.row, ctx)) {
                 self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
@@ -111,14 +112,21 @@ impl<'a> Children<'a> {
         for keys in keys.chunks(CHUNK_ROWS) {
             ctx.check_cancel()?;
             for (key, value) in keys.iter().zip(ctx.txn.multi_get(keys, at).await?) {
-                let row = value.map(|value| self.code.decode_all(&value)).transpose()?;
-                if let Some(row) = row.filter(|row| self.have(row, ctx)) {
+                let Some(value) = value else { continue };
+                let mut row = self.code.decode_all(&value)?;
+                ctx.values_at(at).fetch_row(&mut row, || self.needs()).await?;
+                if self.have(&row, ctx) {
                     self.kept.bytes(key.len() + row_bytes(&row))?;
                     found.push(Found::new(key.clone(), row));
                 }
             }
         }
         Ok(found)
+    }
+
+    /// The other large values of the rows that it finds and locks stay external.
+    fn needs(&self) -> Needs {
+        Needs::columns(self.columns.iter().copied())
     }
 
     /// Whether `row` is one.
@@ -151,7 +159,7 @@ impl<'a> Children<'a> {
         mode: LockMode,
         enough: usize,
         ctx: &ExecContext,
-    ) -> SqlResult<Vec<(Found, Lineage)>> {
+    ) -> SqlResult<Vec<(Found, Lineage, Externals)>> {
         let mut locked = Vec::new();
         loop {
             let mut has_moved = false;
@@ -161,9 +169,14 @@ impl<'a> Children<'a> {
                 for (key, answer) in keys.into_iter().zip(answers) {
                     match answer {
                         LockedValue::Locked { value: Some(value), .. } => {
-                            let row = self.code.decode_all(&value)?;
+                            let mut row = self.code.decode_all(&value)?;
+                            ctx.locked_values().fetch_row(&mut row, || self.needs()).await?;
                             match self.have(&row, ctx) {
-                                true => locked.push((Found::new(key, row), Lineage::of(&value)?)),
+                                true => locked.push((
+                                    Found::new(key, row),
+                                    Lineage::of(&value)?,
+                                    externals_of(&value)?,
+                                )),
                                 false => has_moved = true,
                             }
                         }
@@ -179,7 +192,7 @@ impl<'a> Children<'a> {
             if !has_moved {
                 return Ok(locked);
             }
-            let known: HashSet<Key> = locked.iter().map(|(found, _)| found.key.clone()).collect();
+            let known: HashSet<Key> = locked.iter().map(|(found, ..)| found.key.clone()).collect();
             found = self.find(ctx).await?;
             found.retain(|found| !known.contains(&found.key));
         }

@@ -5,15 +5,16 @@ use super::routing::convert;
 use super::row::Placed;
 use super::unique::{Occupied, exclusive_keys};
 use super::writer::{Change, ReadMark, Writer};
-use super::{assign, holds, lock_refused};
+use super::{assign, holds, lock_refused, needs};
 use crate::deferred::Event;
 use crate::projection::passes;
 use crate::row_subqueries::RowEvaluator;
-use catalog::rows::Lineage;
+use catalog::rows::{Externals, Lineage, externals_of};
 use catalog::table::{IndexId, ROWS_INDEX};
 use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
+use expr::Needs;
 use plan::{ConflictAction, OnConflict, WritePlan};
 use sql_base::Row;
 use sql_base::memory::Kept;
@@ -95,7 +96,7 @@ async fn insert_group<'a>(
                     touched.note(place.key.clone())?;
                 }
                 let row_id = leaf.row_keys.row_id(&place.key);
-                let row = writer.put(place, &mut ground.occupied)?;
+                let row = writer.put(place, &mut ground.occupied).await?;
                 modifier.effects.rows_written(writer, std::iter::once((None, &row))).await?;
                 if modifier.has_triggers {
                     modifier.after(&leaf, Event::of_row(None, Some(row.clone())), 0).await?;
@@ -136,7 +137,7 @@ struct Ground<'a> {
     indexes: Option<Vec<IndexId>>,
     occupied: Occupied,
     /// Rows as they were when they were locked last.
-    met: HashMap<Key, (Row, Lineage)>,
+    met: HashMap<Key, (Row, Lineage, Externals)>,
     /// Those of them that are in the way of a place.
     kept: HashSet<Key>,
     /// Locked in a mode that leaves them as they are.
@@ -338,12 +339,13 @@ impl<'a> Ground<'a> {
         };
         let mut rows = Vec::new();
         for (place, row) in places {
-            let Some((key, (old, _))) =
+            let Some((key, (old, ..))) =
                 row.as_ref().and_then(|shown| self.met.get_key_value(&shown.row))
             else {
                 continue;
             };
-            let both = [&old[..], &place.row[..]].concat();
+            let mut both = [&old[..], &place.row[..]].concat();
+            ctx.locked_values().fetch_row(&mut both, || Needs::of([filter])).await?;
             let is_updated = match passes(Some(filter), &both, &ctx.eval()) {
                 Err(error) if error.sqlstate == sql_error::sqlstate::OUT_OF_MEMORY => {
                     return Err(error);
@@ -451,8 +453,10 @@ impl<'a> Ground<'a> {
             match locked {
                 LockedValue::Locked { value: Some(value), committed_at, .. } => {
                     newer.extend((committed_at > ctx.snapshot).then(|| key.clone()));
-                    let row = self.writer.code.decode_all(&value)?;
-                    self.met.insert(key, (row, Lineage::of(&value)?));
+                    let mut row = self.writer.code.decode_all(&value)?;
+                    let needs = || Needs::columns(self.writer.unique_columns());
+                    ctx.locked_values().fetch_row(&mut row, needs).await?;
+                    self.met.insert(key, (row, Lineage::of(&value)?, externals_of(&value)?));
                 }
                 LockedValue::Locked { value: None, .. } => _ = self.met.remove(&key),
                 LockedValue::Skipped => return Err(lock_refused()),
@@ -464,12 +468,13 @@ impl<'a> Ground<'a> {
     /// Whether the newest version of a row is still in the way of `place`, as the clause has it. If so, all that it
     /// occupies of it is noted.
     fn compare(&mut self, place: &Placed, key: &Key) -> SqlResult<bool> {
-        let Some((row, _)) = self.met.get(key) else { return Ok(false) };
+        let Some((row, ..)) = self.met.get(key) else { return Ok(false) };
         let mut occupied = Occupied::default();
         if *key == place.key {
             occupied.set(key.clone(), Some(Value::new()));
         }
-        for (index, proposed) in self.writer.code.indexes.iter().zip(&place.entries) {
+        let entries = self.writer.code.indexes.iter().zip(&place.entries);
+        for (index, proposed) in entries.filter(|(index, _)| index.index.unique) {
             let entry = self.writer.old_entry(index, row, key)?.filter(|entry| entry.exclusive);
             if let (Some(entry), Some(proposed)) = (entry, proposed)
                 && entry.key == proposed.key
@@ -510,9 +515,13 @@ impl<'a> Ground<'a> {
         };
         let (ctx, leaf) = (self.writer.ctx, &self.writer.code);
         let lost = || SqlError::internal("a row in the way was not met");
-        let (old, mut lineage) = self.met.get(key).cloned().ok_or_else(lost)?;
+        let (old, mut lineage, externals) = self.met.get(key).cloned().ok_or_else(lost)?;
 
-        let [old, excluded] = [old, excluded].map(|row| convert(row, leaf, &modifier.root));
+        let [mut old, excluded] = [old, excluded].map(|row| convert(row, leaf, &modifier.root));
+        // The argument of a `substring` may be of the excluded row.
+        ctx.locked_values()
+            .fetch_row(&mut old, || needs::of_plan(self.plan).without_parts())
+            .await?;
         // First, so that no expression of the statement sees a hidden row.
         modifier.check_existing(|policies| &policies.existing_update, "new", &old).await?;
         let mut both: Row = old.iter().cloned().chain(excluded).collect();
@@ -534,7 +543,7 @@ impl<'a> Ground<'a> {
         }
         let new = assign(set, &old, &both, ctx).await?;
         let replaced = self.plan.returns_versions().then(|| old.clone());
-        let change = Change { key: key.clone(), old, lineage, new };
+        let change = Change { key: key.clone(), old, lineage, externals, new };
         let updated = modifier.update_conflicting(leaf, change, checks, &mut self.occupied).await?;
         let Some(stored) = updated else { return Ok(None) };
         let key = match leaf.row_keys.is_hidden() {

@@ -55,7 +55,7 @@ impl Writer<'_> {
                 "a deferred UNIQUE constraint in provisional writes",
             ));
         }
-        let placed = std::mem::replace(entry, waiting(entry));
+        let placed = std::mem::replace(entry, waiting(index, entry));
         self.ctx.host.deferred().lock().put_off_entry(
             (self.code.table.oid, constraint),
             entry.key.clone(),
@@ -66,13 +66,12 @@ impl Writer<'_> {
     /// Stores `entry` as a waiting one, whether or not its constraint is deferred.
     pub(super) fn put_waiting(&self, entry: &IndexEntry) -> SqlResult<()> {
         let table = &self.code.table;
-        let constraint = self
-            .code
-            .index_of(&entry.key)
-            .and_then(|index| table.constraint_of_index(index.index.oid));
-        let constraint =
-            constraint.ok_or_else(|| SqlError::internal("a deferrable index has no constraint"))?;
-        let IndexEntry { key, value, .. } = waiting(entry);
+        let index = self.code.index_of(&entry.key);
+        let constraint = index.and_then(|index| table.constraint_of_index(index.index.oid));
+        let (index, constraint) = index
+            .zip(constraint)
+            .ok_or_else(|| SqlError::internal("a deferrable index has no constraint"))?;
+        let IndexEntry { key, value, .. } = waiting(index, entry);
         self.ctx.txn.put(key.clone(), value)?;
         self.ctx.host.deferred().lock().put_off_entry(
             (table.oid, constraint.oid),
@@ -99,7 +98,7 @@ impl Writer<'_> {
         else {
             return Ok(());
         };
-        let waiting = waiting(entry);
+        let waiting = waiting(index, entry);
         let may_wait = self.ctx.host.deferred().lock().has_entry(&waiting.key);
         if may_wait && self.ctx.txn.get(&waiting.key, ReadAt::Latest).await?.is_some() {
             *entry = waiting;
@@ -120,25 +119,28 @@ pub async fn check(
     let Some(table) = ctx.catalog.table(table) else { return Ok(()) };
     let writer = Writer::new(ctx, ctx.code(table)?);
     // The index may have been dropped, or built anew with a rewrite of its table.
-    entries.retain(|entry| writer.code.index_of(&entry.key).is_some());
+    let with_index = |entry: IndexEntry| Some((writer.code.index_of(&entry.key)?, entry));
     entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    let entries = Vec::from_iter(entries.into_iter().filter_map(with_index));
     for chunk in entries.chunks(CHUNK_ROWS) {
         ctx.check_cancel()?;
-        let keys: Vec<Key> = chunk.iter().map(|entry| waiting(entry).key).collect();
+        let keys: Vec<Key> = chunk.iter().map(|(index, entry)| waiting(index, entry).key).collect();
         let found = ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
         let mut moved = Vec::with_capacity(chunk.len());
-        for ((entry, key), _) in
-            chunk.iter().zip(keys).zip(found).filter(|(_, found)| found.is_some())
-        {
+        for (((index, entry), key), found) in chunk.iter().zip(keys).zip(found) {
+            // They may have changed while it waited.
+            let Some(included) = found else { continue };
             ctx.txn.delete(key)?;
-            moved.push(entry.clone());
+            let value = [&included, index.keys.split_value(&entry.value).1].concat().into();
+            moved.push(IndexEntry { value, ..entry.clone() });
         }
         Postponed::of(moved).put_rest(&writer).await?;
     }
     Ok(())
 }
 
-fn waiting(entry: &IndexEntry) -> IndexEntry {
-    let key = [entry.key.as_slice(), &entry.value].concat().into();
-    IndexEntry { key, value: Value::new(), exclusive: false }
+fn waiting(index: &IndexCode, entry: &IndexEntry) -> IndexEntry {
+    let (included, row) = index.keys.split_value(&entry.value);
+    let key = [entry.key.as_slice(), row].concat().into();
+    IndexEntry { key, value: Value::copy_from_slice(included), exclusive: false }
 }

@@ -115,6 +115,7 @@ fn index_is_local(index: &IndexDescriptor) -> bool {
         nulls_not_distinct: _,
         columns: _,
         include: _,
+        stores_include: _,
         predicate: _,
         expressions: _,
         operator_classes: _,

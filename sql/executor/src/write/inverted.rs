@@ -5,7 +5,6 @@ use crate::table_code::IndexCode;
 use catalog::IndexState;
 use core_domain::{Key, Value};
 use datum::Datum;
-use expr::is_identical;
 use sql_error::{SqlError, SqlResult};
 
 /// A version of a row, with its key.
@@ -26,7 +25,7 @@ impl Writer<'_> {
         let writes_all = ctx.is_provisional;
         for index in &code.inverted {
             let is_unchanged = old.zip(new).is_some_and(|((old_key, old), (new_key, new))| {
-                old_key == new_key && index.columns().all(|at| is_identical(&old[at], &new[at]))
+                old_key == new_key && index.is_unaffected(old, new)
             });
             if is_unchanged && !writes_all {
                 continue;

@@ -2,7 +2,7 @@
 
 use super::referential::same;
 use super::row::Placed;
-use super::writer::Writer;
+use super::writer::{Doomed, Writer};
 use crate::change_log::TableLog;
 use catalog::publication::Action;
 use catalog::publishing;
@@ -30,15 +30,7 @@ impl Writer<'_> {
             (Some(_), Some(_)) => Action::Update,
             (Some(_), None) => Action::Delete,
         };
-        let known = &self.logs.0[action as usize];
-        let log = match known.get() {
-            Some(log) => log,
-            None => {
-                let log = TableLog::of(table, action, &ctx.catalog)?;
-                known.get_or_init(|| log)
-            }
-        };
-        let Some(log) = log.as_ref().filter(|_| !ctx.is_provisional) else { return Ok(()) };
+        let Some(log) = self.log_of(action)?.filter(|_| !ctx.is_provisional) else { return Ok(()) };
         // Values that are equal here, such as 1.0 and 1.00, may be two keys for a consumer.
         let keeps_key = log.identity.as_ref().zip(old.zip(new)).is_some_and(|(key, (old, new))| {
             key.iter().all(|at| expr::is_identical(&old[*at], &new[*at]))
@@ -49,9 +41,19 @@ impl Writer<'_> {
         log.append_row(old, new.map(|row| encoder.encode(row)), &*ctx.txn)
     }
 
+    /// `None` if `action` is not logged.
+    pub(super) fn log_of(&self, action: Action) -> SqlResult<Option<&TableLog>> {
+        let known = &self.logs.0[action as usize];
+        if known.get().is_none() {
+            let log = TableLog::of(&self.code.table, action, &self.ctx.catalog)?;
+            known.get_or_init(|| log);
+        }
+        Ok(known.get().and_then(Option::as_deref))
+    }
+
     /// For rows that are all replaced at once. A consumer applies one change at a time, so a row whose unique value another
     /// takes is logged as a deletion before the updates, and an insertion after them.
-    pub(super) fn log_replaced(&self, old: &[(Key, Row)], placed: &[Placed]) -> SqlResult<()> {
+    pub(super) fn log_replaced(&self, old: &[Doomed], placed: &[Placed]) -> SqlResult<()> {
         let mut routes = publishing::routes(&self.ctx.catalog, &self.code.table).peekable();
         if routes.peek().is_none() {
             return Ok(());
@@ -69,7 +71,7 @@ impl Writer<'_> {
             .flat_map(|place| place.entries.iter().flatten().map(|own| (&own.key, &place.key)));
         let takers: HashMap<&Key, &Key> = entries.collect();
         let (mut updated, mut swapped) = (Vec::new(), Vec::new());
-        for (key, old) in old {
+        for Doomed { key, row: old, .. } in old {
             let (new, mut is_taken) = (new.get(key).map(|new| &new[..]), false);
             for index in &self.code.indexes {
                 is_taken |= self

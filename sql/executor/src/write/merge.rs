@@ -8,7 +8,7 @@
 use super::modifier::{Modifier, Stored};
 use super::targets::{self, Target};
 
-use super::{CHUNK_ROWS, Change, Written, assign, project};
+use super::{CHUNK_ROWS, Change, Doomed, Written, assign, needs, project};
 use crate::deferred::Event;
 use crate::execution::QueryContext;
 use crate::partitions::locate;
@@ -16,6 +16,7 @@ use crate::rows;
 use crate::table_code::{TableCode, row_key};
 use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
+use expr::Needs;
 use plan::{MergeAction, MergeOp, SourceRows, WritePlan};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
@@ -56,7 +57,13 @@ pub(super) async fn execute<'a>(
             targets::of_keys(plan, keys, merge.mode, &merge.modifier.root, merge.modifier.ctx);
         let kept = Kept::new();
         while let Some(chunk) = targets.next(merge.modifier, &kept).await? {
-            for batch in merge.modifier.batches(chunk) {
+            for mut batch in merge.modifier.batches_of_locked(chunk, |target| &target.externals) {
+                merge
+                    .modifier
+                    .ctx
+                    .locked_values()
+                    .fetch(&mut batch, || needs::of_plan(plan))
+                    .await?;
                 let new = merge.change(targets.leaf(), batch).await?;
                 targets.note_changed(&new)?;
             }
@@ -180,13 +187,14 @@ impl<'a> Merge<'a, '_> {
         let (mut deleted, mut changes, mut passed_over) = (Vec::new(), Vec::new(), Vec::new());
         // For RETURNING: the old row and the query's row of each deletion, and of each update.
         let (mut of_deleted, mut of_changes) = (Vec::new(), Vec::new());
-        for Target { key, old, lineage, has_changed, .. } in chunk {
+        for Target { key, mut old, lineage, externals, has_changed, .. } in chunk {
             let Some(mut joined) = self.matched.remove(&key) else { continue };
             if has_changed {
                 if let Some(at) = self.op.xmin {
                     let xmin = Box::pin(super::stored_xmin(ctx, leaf, &key)).await?;
                     targets::renew_xmin(&mut joined[at..=at], Datum::Oid(xmin))?;
                 }
+                ctx.locked_values().fetch_row(&mut old, Needs::all).await?;
                 let Some(again) = self.ask_again(&joined, Some(&old)).await? else {
                     passed_over.push(key);
                     continue;
@@ -199,7 +207,7 @@ impl<'a> Merge<'a, '_> {
                         .check_existing(|policies| &policies.existing_delete, "target", &old)
                         .await?;
                     of_deleted.push((old.clone(), joined));
-                    deleted.push((key, old));
+                    deleted.push(Doomed { key, row: old, externals });
                 }
                 MergeAction::Update { set, .. } => {
                     self.modifier
@@ -207,7 +215,7 @@ impl<'a> Merge<'a, '_> {
                         .await?;
                     let new = assign(set, &old, &joined, ctx).await?;
                     of_changes.push((self.plan.returns_versions().then(|| old.clone()), joined));
-                    changes.push(Change { key, old, lineage, new });
+                    changes.push(Change { key, old, lineage, externals, new });
                 }
                 MergeAction::Nothing | MergeAction::Insert(_) => passed_over.push(key),
             }
@@ -216,7 +224,7 @@ impl<'a> Merge<'a, '_> {
             ctx.txn.unlock(&passed_over, Unlock::WriteAccess).await?;
         }
         if self.mode != LockMode::Exclusive && !deleted.is_empty() {
-            let keys: Vec<Key> = deleted.iter().map(|(key, _)| key.clone()).collect();
+            let keys: Vec<Key> = deleted.iter().map(|own| own.key.clone()).collect();
             ctx.txn.lock(&keys, LockMode::Exclusive, ctx.wait()).await?;
         }
         let deleted = self.modifier.delete(leaf, deleted).await?;

@@ -8,6 +8,7 @@
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
 //!   of published tables: into the change log (logging.rs); for subscriptions (replicated.rs)
+//! large values                outside their rows (large_values.rs); those that a statement reads (needs.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
 //!                            or at COMMIT, if their constraints say so (deferred.rs)
@@ -31,10 +32,12 @@ pub mod exclusion;
 mod footprint;
 mod inverted;
 mod key_changes;
+pub(crate) mod large_values;
 pub(crate) mod lines;
 mod logging;
 mod merge;
 mod modifier;
+mod needs;
 mod new_rows;
 mod parents;
 mod periods;
@@ -72,6 +75,7 @@ use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
+use targets::Target;
 
 pub use modifier::Modifier;
 pub use referential::Effects;
@@ -80,7 +84,7 @@ pub(crate) use routing::check_partition_rows;
 pub use row::Rules;
 pub use triggers::deferred::fire_deferred;
 pub use triggers::fire_truncate;
-pub use writer::{Change, Writer};
+pub use writer::{Change, Doomed, Writer};
 
 /// Rows handled between two rounds of locks.
 pub(crate) const CHUNK_ROWS: usize = 1000;
@@ -231,7 +235,8 @@ async fn update(
     let mut targets = targets::find(plan, &op.source, &modifier.root, ctx).await?;
     let kept = Kept::new();
     while let Some(chunk) = targets.next(modifier, &kept).await? {
-        for batch in modifier.batches(chunk) {
+        for mut batch in modifier.batches_of_locked(chunk, |target| &target.externals) {
+            ctx.locked_values().fetch(&mut batch, || needs::of_plan(plan)).await?;
             let mut changes = Vec::with_capacity(batch.len());
             let mut extras = Vec::with_capacity(batch.len());
             for target in batch {
@@ -242,6 +247,7 @@ async fn update(
                     key: target.key,
                     old: target.old,
                     lineage: target.lineage,
+                    externals: target.externals,
                     new,
                 });
                 extras.push((old, target.extra));
@@ -272,9 +278,14 @@ async fn delete(
     let mut targets = targets::find(plan, source, &modifier.root, modifier.ctx).await?;
     let kept = Kept::new();
     while let Some(chunk) = targets.next(modifier, &kept).await? {
-        for batch in modifier.batches(chunk) {
-            let rows =
-                batch.iter().map(|target| (target.key.clone(), target.old.clone())).collect();
+        for mut batch in modifier.batches_of_locked(chunk, |target| &target.externals) {
+            modifier.ctx.locked_values().fetch(&mut batch, || needs::of_plan(plan)).await?;
+            let doomed = |Target { key, old, externals, .. }: &Target| Doomed {
+                key: key.clone(),
+                row: old.clone(),
+                externals: externals.clone(),
+            };
+            let rows = batch.iter().map(doomed).collect();
             let count = modifier.delete(targets.leaf(), rows).await?;
             for target in &batch[..count] {
                 written.add(plan, [Some(&target.old), None], &target.extra, modifier).await?;

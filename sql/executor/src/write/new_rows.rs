@@ -14,6 +14,8 @@ use sql_base::memory::{Kept, row_bytes};
 use sql_error::SqlResult;
 use std::sync::Arc;
 
+const BATCH_BYTES_MAX: usize = 16 << 20;
+
 pub(super) struct NewRows<'p> {
     source: Source<'p>,
     batch_rows: usize,
@@ -71,7 +73,7 @@ impl<'p> NewRows<'p> {
     pub async fn next(&mut self, ctx: &ExecContext) -> SqlResult<Option<Vec<Row>>> {
         self.kept.give_back();
         let mut batch = Vec::new();
-        while batch.len() < self.batch_rows {
+        while batch.len() < self.batch_rows && self.kept.counted() < BATCH_BYTES_MAX {
             let next = match &mut self.source {
                 Source::Values(values) => values.next().map(|exprs| (Row::new(), &exprs[..])),
                 Source::Query(query) => query.next().await?.zip(Some(query.project)),

@@ -111,7 +111,7 @@ impl<'a> Coverage<'a> {
         let children = Children::new(self.child, &self.columns, values);
         let remaining =
             children.lock(children.find(ctx).await?, LockMode::KeyShare, 1, ctx).await?;
-        let Some((Found { row, .. }, _)) = remaining.first() else { return Ok(()) };
+        let Some((Found { row, .. }, ..)) = remaining.first() else { return Ok(()) };
         Err(gone.cloned().unwrap_or_else(|| {
             let (name, parent) = (&self.constraint.name, &self.parent.table);
             violation::no_parent(self.child, name, self.key, parent, row, &ctx.types)
@@ -153,7 +153,7 @@ impl<'a> Coverage<'a> {
                 return Ok(false);
             }
             let periods =
-                locked.iter().filter_map(|(own, _)| RangeSet::of(&own.row[referenced[last]]));
+                locked.iter().filter_map(|(own, ..)| RangeSet::of(&own.row[referenced[last]]));
             if RangeSet::of(&sought[last]).is_some_and(|own| own.is_covered_by(periods)) {
                 return Ok(true);
             }

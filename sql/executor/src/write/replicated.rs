@@ -3,16 +3,17 @@
 
 use super::modifier::Modifier;
 use super::referential::{Effects, is_same, row_with};
-use super::{Change, Rules, routing};
+use super::{Change, Doomed, Rules, routing};
 use crate::access::Cursor;
 use crate::execution::ExecContext;
 use crate::table_code::TableCode;
-use catalog::rows::Lineage;
+use catalog::rows::{Lineage, externals_of};
 use catalog::{expiry_effects, publishing};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::Tracker;
 use core_domain::{Key, LockMode, LockedValue};
 use datum::Datum;
+use expr::Needs;
 use futures::future::BoxFuture;
 use pgstream::pgoutput::{Field, Relation, Tuple};
 use plan::CopyFrom;
@@ -180,7 +181,13 @@ impl Destination {
             };
             let old = routing::convert(leaf.decode_all(&stored)?, &leaf, &self.root);
             let new = if is_update { self.updated(&old, &change.new).await? } else { Row::new() };
-            changes.push(Change { key, old, lineage: Lineage::of(&stored)?, new });
+            changes.push(Change {
+                key,
+                old,
+                lineage: Lineage::of(&stored)?,
+                externals: externals_of(&stored)?,
+                new,
+            });
         }
         if changes.is_empty() {
             return Ok(count);
@@ -192,7 +199,13 @@ impl Destination {
             modifier.update(&leaf, changes).await?;
         } else {
             modifier
-                .delete(&leaf, changes.into_iter().map(|own| (own.key, own.old)).collect())
+                .delete(
+                    &leaf,
+                    changes
+                        .into_iter()
+                        .map(|own| Doomed { key: own.key, row: own.old, externals: own.externals })
+                        .collect(),
+                )
                 .await?;
         }
         Ok(count)
@@ -324,8 +337,7 @@ impl Destination {
                 }
             })
         };
-        let all: Vec<usize> = (0..leaf.width()).collect();
-        while let Some(page) = cursor.next(ctx, &all, usize::MAX).await? {
+        while let Some(page) = cursor.next(ctx, &sought.ordinals, usize::MAX).await? {
             ctx.check_cancel()?;
             tokio::task::yield_now().await;
             for found in page {
@@ -338,9 +350,12 @@ impl Destination {
                             ctx.wait(),
                         )
                         .await?[..]
-                    && matches(&leaf.decode_all(stored)?)
                 {
-                    return Ok(Some(found.key));
+                    let mut row = leaf.decode(stored, &sought.ordinals)?;
+                    ctx.locked_values().fetch_row(&mut row, Needs::all).await?;
+                    if matches(&row) {
+                        return Ok(Some(found.key));
+                    }
                 }
             }
         }

@@ -7,7 +7,7 @@ use super::violation;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::Lineage;
-use core_domain::{Key, KvTransaction};
+use core_domain::{Key, KvTransaction, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::Check;
@@ -89,13 +89,12 @@ impl Placed {
         row.into_iter().chain(entries.map(|entry| &entry.key))
     }
 
-    /// The row, and what is stored for it: its encoding under its key, then its index entries.
+    /// The row, and what is stored for it: its encoding `value` under its key, then its index entries.
     pub fn into_writes(
         self,
-        lineage: Lineage,
+        value: Value,
         code: &TableCode,
     ) -> (Row, impl Iterator<Item = IndexEntry> + use<>) {
-        let value = code.encoder.encode_with(&self.row, lineage);
         let row = IndexEntry { key: self.key, value, exclusive: !code.row_keys.is_hidden() };
         (self.row, std::iter::once(row).chain(self.entries.into_iter().flatten()))
     }
@@ -131,6 +130,12 @@ impl EntryChange {
 
     pub fn keeps_key(&self) -> bool {
         matches!((&self.before, &self.after), (Some(before), Some(after)) if before.key == after.key)
+    }
+
+    pub fn changes_only_included(&self, index: &IndexCode) -> bool {
+        let values = self.before.iter().zip(&self.after).next();
+        self.keeps_key()
+            && values.is_some_and(|(old, new)| index.is_of_same_row(&old.value, &new.value))
     }
 
     /// The key to delete and the entry to put. An entry that keeps its key is only overwritten.

@@ -6,14 +6,16 @@
 //! ordinary way. The locks that it has taken by then are the first that the ordinary way takes.
 
 use super::footprint;
+use super::large_values::is_large;
 use super::row::{self, EntryChange, Placed, Rules};
 use crate::change_log::TableLog;
+use crate::large_values::has_externals;
 use crate::point::{PointKey, is_self_contained_or_generated};
 use crate::projection::project;
 use crate::statistics::activity::Changes;
-use crate::table_code::TableCode;
-use catalog::rows::Lineage;
-use catalog::{Catalog, TableDescriptor, publication};
+use crate::table_code::{IndexCode, TableCode};
+use catalog::rows::{self, Lineage};
+use catalog::{Catalog, ColumnId, TableDescriptor, publication};
 use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use expr::{EvalContext, Expr};
 use plan::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
@@ -171,12 +173,15 @@ impl SingleRow {
     pub fn run(&self, with: &Execution<'_>) -> Option<Option<Row>> {
         let (mut writes, mut old) = (Writes::new(), None);
         let mut lock = |key, mode| {
+            // The log needs whole values.
             with.lock(key, mode)
+                .filter(|(_, stored)| self.log.is_none() || !rows::has_externals(stored))
                 .inspect(|(_, stored)| old = self.log.as_ref().map(|_| stored.clone()))
         };
         let row = match &self.action {
             Action::Lock { key, mode } => {
-                with.code.decode(&with.lock(key, *mode)?.1, &self.columns).ok()?
+                let row = with.code.decode(&with.lock(key, *mode)?.1, &self.columns).ok()?;
+                (!has_externals(&row)).then_some(row)?
             }
             Action::Update { key, set, checks } => with.update(
                 lock(key, LockMode::NoKeyExclusive)?,
@@ -235,16 +240,36 @@ impl Execution<'_> {
         writes: &mut Writes,
     ) -> Option<Row> {
         let is_assigned = |ordinal: usize| set.iter().any(|(at, _)| *at == ordinal);
-        let indexes = self.code.indexes.iter().filter(|index| {
-            !index.index.is_plain() || index.ordinals.iter().copied().any(is_assigned)
-        });
+        let indexes = self
+            .code
+            .indexes
+            .iter()
+            .filter(|index| !index.index.is_plain() || index.columns().any(is_assigned));
         let old = match indexes.clone().next() {
             Some(_) => self.code.decode_all(&stored).ok()?,
             None => self.code.decode(&stored, columns).ok()?,
         };
+        let view = self.code.view(&stored).ok()?;
+        if view.has_externals() {
+            let assigned = set.iter().map(|(ordinal, _)| *ordinal);
+            let used = columns
+                .iter()
+                .copied()
+                .chain(assigned)
+                .chain(indexes.clone().flat_map(IndexCode::columns));
+            let is_dropped =
+                |(column, _): &(ColumnId, _)| self.code.table.ordinal(*column).is_none();
+            if self.code.has_external(&view, used) || view.externals().ok()?.iter().any(is_dropped)
+            {
+                return None;
+            }
+        }
         let mut new = old.clone();
         for (ordinal, value) in set {
             new[*ordinal] = value.eval(&old, self.eval).ok()?;
+        }
+        if set.iter().any(|(ordinal, _)| is_large(&new[*ordinal..=*ordinal])) {
+            return None;
         }
         let assigned = set.iter().map(|(ordinal, _)| *ordinal);
         Rules { checks, generated: &[] }.complete(&mut new, assigned, self.code, self.eval).ok()?;
@@ -261,7 +286,6 @@ impl Execution<'_> {
             writes.extend(added.map(|entry| (entry.key, Some(entry.value))));
         }
         let lineage = row::updated_lineage(self.txn, &key, Lineage::of(&stored).ok()?, false);
-        let view = self.code.view(&stored).ok()?;
         writes.push((
             key,
             Some(self.code.encoder.encode_changed(
@@ -279,6 +303,9 @@ impl Execution<'_> {
     }
 
     fn delete(&self, (key, stored): (Key, Value), writes: &mut Writes) -> Option<Row> {
+        if rows::has_externals(&stored) {
+            return None;
+        }
         let old = self.code.decode_all(&stored).ok()?;
         let entries = self.code.indexes.iter();
         let entries = entries.map(|index| index.entry_to_remove(&old, &key, self.eval));
@@ -296,7 +323,7 @@ impl Execution<'_> {
     }
 
     fn insert(&self, values: &[Expr], checks: &[plan::Check], writes: &mut Writes) -> Option<Row> {
-        let new = project(values, &[], self.eval).ok()?;
+        let new = project(values, &[], self.eval).ok().filter(|new| !is_large(new))?;
         let row_id = if self.code.row_keys.is_hidden() { Some((self.row_id)()?) } else { None };
         let rules = Rules { checks, generated: &[] };
         let placed = Placed::new(new, row_id, &rules, self.code, self.eval).ok()?;
@@ -305,7 +332,8 @@ impl Execution<'_> {
             was_used |= self.txn.try_claim(key)? != Timestamp::ZERO && *key == placed.key;
         }
         let lineage = row::inserted_lineage(self.txn, was_used);
-        let (new, stored) = placed.into_writes(self.stamped(lineage), self.code);
+        let value = self.code.encoder.encode_with(&placed.row, self.stamped(lineage));
+        let (new, stored) = placed.into_writes(value, self.code);
         writes.extend(stored.map(|entry| (entry.key, Some(entry.value))));
         Some(new)
     }

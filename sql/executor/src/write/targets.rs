@@ -24,10 +24,10 @@ use crate::row_locks::{let_go, refused};
 use crate::rows;
 use crate::table_code::{TableCode, row_key};
 use catalog::TableDescriptor;
-use catalog::rows::Lineage;
+use catalog::rows::{Externals, Lineage, externals_of};
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
 use datum::Datum;
-use expr::Expr;
+use expr::{Expr, Needs};
 use plan::optimize::Plans;
 use plan::{Access, MergeAction, Rel, SourceId, SourceRows, TargetSource, WriteOp, WritePlan};
 use sql_base::Row;
@@ -47,10 +47,17 @@ pub(super) struct Target {
     pub key: Key,
     pub old: Row,
     pub lineage: Lineage,
+    pub externals: Externals,
     /// Columns of other tables that came with it.
     pub extra: Row,
     /// Somebody has committed this version since the snapshot.
     pub has_changed: bool,
+}
+
+impl AsMut<[Datum]> for Target {
+    fn as_mut(&mut self) -> &mut [Datum] {
+        &mut self.old
+    }
 }
 
 /// What is asked again of rows that have changed since the snapshot.
@@ -251,7 +258,9 @@ impl<'p> Scan<'p> {
         code: &TableCode,
         ctx: &ExecContext,
     ) -> SqlResult<Option<Vec<Key>>> {
-        let Some(page) = self.cursor.next(ctx, &self.wanted, usize::MAX).await? else {
+        let tried = key_changes.iter().flat_map(KeyChanges::columns);
+        let needs = || Needs::of(self.filter.as_deref()).and_columns(tried);
+        let Some(page) = self.cursor.next_for(ctx, &self.wanted, usize::MAX, needs).await? else {
             return Ok(None);
         };
         ctx.check_cancel()?;
@@ -487,21 +496,30 @@ impl Targets<'_> {
                 }
                 LockedValue::Skipped => return Err(lock_refused()),
             };
-            let (old, lineage) = (self.decode(&value)?, Lineage::of(&value)?);
+            let (mut old, lineage) = (self.decode(&value)?, Lineage::of(&value)?);
+            let (externals, has_changed) = (externals_of(&value)?, committed_at > ctx.snapshot);
+            let needs = || match self.question {
+                _ if self.pinned && modifier.has_policies(|policies| &policies.current_row) => {
+                    Needs::all()
+                }
+                Question::Query { .. } if has_changed => Needs::all(),
+                Question::Condition(condition) if has_changed => Needs::of(condition),
+                _ => Needs::default(),
+            };
+            ctx.locked_values().fetch_row(&mut old, needs).await?;
             kept.bytes(row_bytes(&old))?;
             if self.pinned
                 && modifier.violated_policy(|policies| &policies.current_row, &old).await?.is_some()
             {
                 continue;
             }
-            let has_changed = committed_at > ctx.snapshot;
             let extra = match self.question {
                 Question::Query { key_width, has_xmin, .. } if has_changed => {
                     if has_xmin {
                         let xmin = self.leaf.view(&value)?.xmin()?;
                         renew_xmin(&mut row[self.xmin_at(key_width)..], xmin)?;
                     }
-                    changed.push(Target { key, old, lineage, extra: row, has_changed });
+                    changed.push(Target { key, old, lineage, externals, extra: row, has_changed });
                     continue;
                 }
                 Question::Condition(condition)
@@ -513,7 +531,7 @@ impl Targets<'_> {
                 Question::Query { key_width, .. } => row.split_off(key_width),
                 Question::Condition(_) => row,
             };
-            targets.push(Target { key, old, lineage, extra, has_changed });
+            targets.push(Target { key, old, lineage, externals, extra, has_changed });
         }
         if !changed.is_empty() {
             passed_over.extend(changed.iter().map(|target| target.key.clone()));
@@ -566,19 +584,18 @@ impl Targets<'_> {
         };
         let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
-        let mut versions: HashMap<Key, (Version, Version, Lineage)> =
+        let mut versions: HashMap<Key, (Version, Version, (Lineage, Externals))> =
             HashMap::with_capacity(changed.len());
         let mut answers = Vec::with_capacity(changed.len());
-        for (Target { key, old: newest, lineage, extra: answer, .. }, seen) in
+        for (Target { key, old: newest, lineage, externals, extra: answer, .. }, seen) in
             changed.into_iter().zip(seen)
         {
             if let Some(seen) = seen {
-                let old = (
-                    self.decode(&seen)?,
-                    if has_xmin { Some(self.leaf.view(&seen)?.xmin()?) } else { None },
-                );
+                let mut row = self.decode(&seen)?;
+                self.ctx.values_at(ReadAt::Snapshot).fetch_row(&mut row, Needs::all).await?;
+                let old = (row, if has_xmin { Some(self.leaf.view(&seen)?.xmin()?) } else { None });
                 let newest = (newest, has_xmin.then(|| answer[self.xmin_at(key_width)].clone()));
-                versions.insert(key.clone(), (old, newest, lineage));
+                versions.insert(key.clone(), (old, newest, (lineage, externals)));
                 let others = self.partners.get(&key).cloned().unwrap_or_default();
                 answers.extend([answer].into_iter().chain(others).map(|row| (key.clone(), row)));
             }
@@ -613,9 +630,16 @@ impl Targets<'_> {
             let found = self.ask(&rel.over_changed_rows(&old, &new, &key_columns)).await?;
             for (key, mut answer) in found {
                 // Beside several it is changed once.
-                if let Some((_, (newest, _), lineage)) = versions.remove(&key) {
+                if let Some((_, (newest, _), (lineage, externals))) = versions.remove(&key) {
                     let extra = answer.split_off(key_width);
-                    targets.push(Target { key, old: newest, lineage, extra, has_changed: true });
+                    targets.push(Target {
+                        key,
+                        old: newest,
+                        lineage,
+                        externals,
+                        extra,
+                        has_changed: true,
+                    });
                 }
             }
         }

@@ -15,11 +15,12 @@ use super::lock_refused;
 use super::row::Placed;
 use super::writer::Writer;
 use crate::displaced::{self, Displaced, OldRow};
-use crate::table_code::TableCode;
+use crate::table_code::{IndexCode, TableCode};
 use core_domain::{
     IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Unlock, Value,
     WaitPolicy,
 };
+use expr::Needs;
 use sql_error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
@@ -79,6 +80,11 @@ impl Occupied {
 }
 
 impl Writer<'_> {
+    /// Those that the entries of unique indexes depend on.
+    pub(super) fn unique_columns(&self) -> impl Iterator<Item = usize> {
+        self.code.indexes.iter().filter(|own| own.index.unique).flat_map(IndexCode::columns)
+    }
+
     /// Claims where new rows go, as far as the first place that is taken.
     pub(super) async fn claim_places(&self, placed: &[&Placed]) -> SqlResult<Occupied> {
         let keys = exclusive_keys(&self.code, placed.iter().copied());
@@ -217,7 +223,9 @@ impl Writer<'_> {
         let values = txn.multi_get(&rows, ReadAt::Untracked).await?;
         for (key, value) in rows.into_iter().zip(values) {
             let Some(value) = value.filter(|_| !displaced.has(&key)) else { continue };
-            let row = self.code.decode_all(&value)?;
+            let mut row = self.code.decode_all(&value)?;
+            let needs = || Needs::columns(self.code.indexes.iter().flat_map(IndexCode::columns));
+            self.ctx.values_at(ReadAt::Untracked).fetch_row(&mut row, needs).await?;
             let mut entries = Vec::new();
             for index in &self.code.indexes {
                 entries.extend(self.old_entry(index, &row, &key)?.map(|entry| entry.key));

@@ -17,6 +17,7 @@ const VALUE_CHARS_MAX: usize = 64;
 fn text(value: &Datum, table: &TableDescriptor, ordinal: usize, types: &TypeContext) -> String {
     match value {
         Datum::Null => "null".to_owned(),
+        Datum::External(_) => "...".to_owned(),
         value => datum::text::to_string(value, &table.columns[ordinal].ty.ty, types),
     }
 }

@@ -12,8 +12,8 @@ use crate::execution::ExecContext;
 use crate::statistics::activity::Changes;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
-use catalog::rows::Lineage;
-use core_domain::{Key, PackedRows, ReadAt, SavepointKind, Value};
+use catalog::rows::{Externals, Lineage, externals_of};
+use core_domain::{Key, LockMode, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use parking_lot::Mutex;
 use sql_base::Row;
@@ -61,7 +61,23 @@ pub struct Change {
     pub old: Row,
     /// That of `old`.
     pub lineage: Lineage,
+    /// Those of `old` as it is stored, whether they have been fetched or not.
+    pub externals: Externals,
     pub new: Row,
+}
+
+/// A row to be deleted. Its key is locked.
+pub struct Doomed {
+    pub key: Key,
+    pub row: Row,
+    /// As [`Change::externals`].
+    pub externals: Externals,
+}
+
+impl AsMut<[Datum]> for Doomed {
+    fn as_mut(&mut self) -> &mut [Datum] {
+        &mut self.row
+    }
 }
 
 impl<'a> Writer<'a> {
@@ -90,19 +106,26 @@ impl<'a> Writer<'a> {
     }
 
     /// The same just before the write. A large transaction forgets which keys it has written, so it compares the rows.
-    async fn refuse_stale_rows(&self, rows: Vec<(&Key, &Row)>, verb: &str) -> SqlResult<()> {
-        rows.iter().try_for_each(|(key, _)| self.refuse_stale(key, verb))?;
+    async fn refuse_stale_rows(
+        &self,
+        rows: Vec<(&Key, &Row, &Externals)>,
+        verb: &str,
+    ) -> SqlResult<()> {
+        rows.iter().try_for_each(|(key, ..)| self.refuse_stale(key, verb))?;
         let ctx = self.ctx;
         if !ctx.txn.summary().has_spilled
             || self.read_at_mark.is_none_or(|mark| mark.nested_writes == ctx.nested_writes())
         {
             return Ok(());
         }
-        let keys: Vec<Key> = rows.iter().map(|(key, _)| Key::clone(key)).collect();
+        let keys: Vec<Key> = rows.iter().map(|(key, ..)| Key::clone(key)).collect();
         let stored = ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
-        for ((_, old), stored) in rows.into_iter().zip(stored) {
-            let now = stored.map(|value| self.code.decode_all(&value)).transpose()?;
-            if now.is_none_or(|now| self.code.encoder.encode(&now) != self.code.encoder.encode(old))
+        for ((_, old, externals), stored) in rows.into_iter().zip(stored) {
+            let Some(stored) = stored else { return Err(violation::already_modified(verb)) };
+            let is_same =
+                |(now, old): (&Datum, &Datum)| now.is_external() || expr::is_identical(now, old);
+            if externals_of(&stored)? != *externals
+                || !self.code.decode_all(&stored)?.iter().zip(old).all(is_same)
             {
                 return Err(violation::already_modified(verb));
             }
@@ -139,8 +162,8 @@ impl<'a> Writer<'a> {
         self.refuse_newer(looked_for, &occupied).await?;
         let mut inserted = Vec::with_capacity(placed.len());
         for (at, place) in placed.into_iter().enumerate() {
-            let free = self.refuse_duplicate(&place, &occupied);
-            let row = free.and_then(|()| self.put(place, &mut occupied));
+            self.refuse_duplicate(&place, &occupied).map_err(|error| self.blame(at, error))?;
+            let row = self.put(place, &mut occupied).await;
             inserted.push(row.map_err(|error| self.blame(at, error))?);
         }
         effects.rows_written(self, inserted.iter().map(|row| (None, row))).await?;
@@ -176,7 +199,8 @@ impl<'a> Writer<'a> {
             self.write_inverted(None, Some((key, row))).map_err(|error| self.blame(at, error))?;
             self.log(None, Some(row))?;
             value.clear();
-            self.code.encoder.append(row, lineage, &mut value);
+            let stored = self.with_pointers(row).await.map_err(|error| self.blame(at, error))?;
+            self.code.encoder.append(&stored, lineage, &mut value);
             if !is_hidden {
                 unconfirmed.note(key, self.lines[at]);
             }
@@ -281,28 +305,45 @@ impl<'a> Writer<'a> {
         occupied: &mut Occupied,
         mut postponed: Option<&mut Postponed>,
     ) -> SqlResult<()> {
+        if changes.iter().any(|change| !change.externals.is_empty()) {
+            Box::pin(self.fetch_for_update(changes, rules)).await?;
+        }
         for change in &mut *changes {
-            self.complete(&mut change.new, rules)?;
+            if let Err(error) = self.complete(&mut change.new, rules) {
+                return Err(Box::pin(self.with_failing_values(error, &mut change.new, rules)).await);
+            }
         }
         // What each change removes and adds: (position of the index, its entries).
         let mut plans = Vec::with_capacity(changes.len());
-        let (mut to_lock, mut left) = (Vec::new(), HashSet::new());
+        let (mut to_lock, mut left, mut refreshed) = (Vec::new(), HashSet::new(), Vec::new());
         // Others may move the entry while this row is still laid over theirs.
         let leaves_all = self.ctx.is_provisional;
         for change in &*changes {
             let key = self.moved_key(change)?;
             let mut changes_key = key.is_some();
             let mut entries = Vec::new();
+            // The values of an index that it leaves alone have not been fetched.
+            let may_skip = !change.externals.is_empty() && key.is_none() && !leaves_all;
             for (at, index) in self.code.indexes.iter().enumerate() {
+                if may_skip && index.is_unaffected(&change.old, &change.new) {
+                    continue;
+                }
                 let new = (key.as_ref().unwrap_or(&change.key), &change.new[..]);
                 let mut entry =
                     EntryChange::new(index, (&change.key, &change.old), new, &self.ctx.eval())?;
                 if entry.is_unchanged() && !leaves_all {
                     continue;
                 }
+                let keeps_place = !leaves_all && entry.changes_only_included(index);
+                if keeps_place && index.index.is_valid() && !index.is_deferrable {
+                    refreshed.extend(entry.after);
+                    continue;
+                }
                 // No foreign key refers to a partial index: its entries' own locks are enough.
-                changes_key |=
-                    entry.is_unique() && index.index.is_plain() && index.index.is_valid();
+                changes_key |= !keeps_place
+                    && entry.is_unique()
+                    && index.index.is_plain()
+                    && index.index.is_valid();
                 if index.is_deferrable && !entry.is_unchanged() {
                     Box::pin(self.locate(index, &mut entry.before)).await?;
                     self.defer(index, &mut entry.after)?;
@@ -329,10 +370,16 @@ impl<'a> Writer<'a> {
             plans.push((key, lineage, entries));
         }
         if self.read_at_mark.is_some() {
-            let old = changes.iter().map(|change| (&change.key, &change.old)).collect();
+            let old = changes
+                .iter()
+                .map(|change| (&change.key, &change.old, &change.externals))
+                .collect();
             Box::pin(self.refuse_stale_rows(old, "updated")).await?;
         }
         occupied.extend(self.claim_in_turn(&to_lock, &left).await?);
+        if !refreshed.is_empty() {
+            Box::pin(self.refresh_entries(refreshed)).await?;
+        }
         for (change, (moved, lineage, entries)) in changes.iter().zip(plans) {
             let types = &self.ctx.types;
             if let Some(new_key) = &moved {
@@ -344,7 +391,7 @@ impl<'a> Writer<'a> {
                 self.ctx.host.current_rows().note_move(&change.key, Some(new_key), &*self.ctx.txn);
             }
             self.log(Some(&change.old), Some(&change.new))?;
-            let value = self.code.encoder.encode_with(&change.new, lineage);
+            let value = self.encode_change(change, lineage).await?;
             let key = moved.unwrap_or_else(|| change.key.clone());
             self.write_inverted(Some((&change.key, &change.old)), Some((&key, &change.new)))?;
             occupied.set(key.clone(), Some(value.clone()));
@@ -383,6 +430,17 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Overwrites entries whose INCLUDE columns have changed. That does not wait for the foreign keys that refer to them.
+    async fn refresh_entries(&self, mut entries: Vec<IndexEntry>) -> SqlResult<()> {
+        entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        let unique =
+            Vec::from_iter(entries.iter().filter(|own| own.exclusive).map(|own| own.key.clone()));
+        if !unique.is_empty() {
+            self.ctx.txn.claim(&unique, LockMode::NoKeyExclusive, self.ctx.wait()).await?;
+        }
+        Ok(entries.into_iter().try_for_each(|own| self.ctx.txn.put(own.key, own.value))?)
+    }
+
     /// The lineage of a row's new version.
     fn handed_on(&self, change: &Change, moves_to: Option<&Key>, changes_key: bool) -> Lineage {
         let lineage = moves_to.map_or(change.lineage, |to| change.lineage.moved(&change.key, to));
@@ -394,15 +452,18 @@ impl<'a> Writer<'a> {
     }
 
     /// Removes rows whose keys are locked.
-    pub async fn delete(&self, rows: &[(Key, Row)], effects: &mut Effects) -> SqlResult<()> {
-        rows.iter().try_for_each(|(_, row)| self.log(Some(row), None))?;
+    pub async fn delete(&self, rows: &mut [Doomed], effects: &mut Effects) -> SqlResult<()> {
+        if rows.iter().any(|row| !row.externals.is_empty()) {
+            Box::pin(self.fetch_for_delete(rows)).await?;
+        }
+        rows.iter().try_for_each(|doomed| self.log(Some(&doomed.row), None))?;
         self.delete_unlogged(rows, effects).await
     }
 
-    async fn delete_unlogged(&self, rows: &[(Key, Row)], effects: &mut Effects) -> SqlResult<()> {
+    async fn delete_unlogged(&self, rows: &[Doomed], effects: &mut Effects) -> SqlResult<()> {
         let mut removed = Vec::with_capacity(rows.len());
         let (mut to_lock, mut unique) = (Vec::new(), Vec::new());
-        for (key, row) in rows {
+        for Doomed { key, row, .. } in rows {
             self.write_inverted(Some((key, row)), None)?;
             removed.push(key.clone());
             for index in &self.code.indexes {
@@ -420,7 +481,7 @@ impl<'a> Writer<'a> {
             }
         }
         if self.read_at_mark.is_some() {
-            let old = rows.iter().map(|(key, row)| (key, row)).collect();
+            let old = rows.iter().map(|own| (&own.key, &own.row, &own.externals)).collect();
             Box::pin(self.refuse_stale_rows(old, "deleted")).await?;
         }
         // Whoever wants to insert the same unique value waits for this transaction.
@@ -430,18 +491,19 @@ impl<'a> Writer<'a> {
         for key in removed {
             self.ctx.txn.delete(key)?;
         }
-        for (key, _) in rows {
+        for Doomed { key, row, externals } in rows {
+            self.delete_values(key, row, externals)?;
             self.ctx.host.current_rows().note_move(key, None, &*self.ctx.txn);
         }
         self.ctx.txn.spill().await?;
         self.ctx.count_changes(&self.code, Changes::deleted(rows.len()));
-        for (_, row) in rows {
+        for Doomed { row, .. } in rows {
             effects.row_changed(self, row, None)?;
         }
         Ok(())
     }
 
-    /// Rows under locked keys give way to others, all at once: constraints see the outcome only.
+    /// Rows under locked keys give way to others, all at once: constraints see the outcome only. No value may be external.
     ///
     /// # Errors
     /// As `insert`.
@@ -457,27 +519,34 @@ impl<'a> Writer<'a> {
             match (old, row) {
                 (Some(old), Some(row)) => {
                     before.push(Some(old.clone()));
-                    changed.push((key, old));
+                    changed.push(Doomed { key, row: old, externals: Externals::new() });
                     new.push(row);
                 }
                 (None, Some(row)) => {
                     before.push(None);
                     new.push(row);
                 }
-                (Some(old), None) => gone.push((key, old)),
+                (Some(old), None) => {
+                    gone.push(Doomed { key, row: old, externals: Externals::new() })
+                }
                 (None, None) => {}
             }
         }
-        let keys: Vec<Key> = changed.iter().map(|(key, _)| key.clone()).collect();
+        let keys: Vec<Key> = changed.iter().chain(&gone).map(|old| old.key.clone()).collect();
         let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
         let stored: HashMap<Key, _> = keys.into_iter().zip(stored).collect();
+        for old in changed.iter_mut().chain(&mut gone) {
+            old.externals = externals_of(stored[&old.key].as_deref().unwrap_or_default())?;
+        }
         let mut placed = self.place(new, rules).await?;
+        let gone_keys: HashSet<&Key> = gone.iter().map(|own| &own.key).collect();
         for place in &mut placed {
             // Who waits for such a row goes on with it.
             let old = stored.get(&place.key).and_then(Option::as_deref);
+            let old = old.filter(|_| !gone_keys.contains(&place.key));
             place.heritage = old.map(Lineage::of).transpose()?;
         }
-        self.delete(&gone, effects).await?;
+        self.delete(&mut gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
         self.delete_unlogged(&changed, &mut Effects::default()).await?;
         self.log_replaced(&changed, &placed)?;
@@ -527,14 +596,15 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a row at its place, which is free.
-    pub(super) fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
+    pub(super) async fn put(&self, place: Placed, occupied: &mut Occupied) -> SqlResult<Row> {
         let born = || row::inserted_lineage(&*self.ctx.txn, occupied.was_used(&place.key));
         let lineage = self.stamped(place.heritage.unwrap_or_else(born));
         self.write_inverted(None, Some((&place.key, &place.row)))?;
         if place.heritage.is_none() {
             self.log(None, Some(&place.row))?;
         }
-        let (row, writes) = place.into_writes(lineage, &self.code);
+        let value = self.encode_new(&place.row, lineage).await?;
+        let (row, writes) = place.into_writes(value, &self.code);
         for IndexEntry { key, value, exclusive } in writes {
             if exclusive {
                 occupied.set(key.clone(), Some(value.clone()));

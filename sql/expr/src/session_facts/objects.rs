@@ -348,3 +348,19 @@ pub enum StatisticsView {
     Indexes,
     Databases,
 }
+
+/// Each answer is `None` if there is no such large object.
+pub trait LargeObjectInquiry {
+    fn comment(&self, _oid: u32) -> Result<Option<String>> {
+        Ok(None)
+    }
+
+    /// Also `None` for the default.
+    fn acl(&self, _oid: u32) -> Result<Option<datum::Datum>> {
+        Ok(None)
+    }
+
+    fn has_privilege(&self, _user: Option<&str>, _oid: u32, _any: &str) -> Result<Option<bool>> {
+        Ok(None)
+    }
+}

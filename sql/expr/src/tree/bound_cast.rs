@@ -28,6 +28,11 @@ pub(crate) enum Method {
 }
 
 impl BoundCast {
+    /// Whether it returns any value without a look at it.
+    pub(crate) fn keeps_value(&self) -> bool {
+        self.method == Method::Relabel && self.constraints.is_none()
+    }
+
     /// The type modifier alone.
     pub fn length(from: &ColumnType, to: &ColumnType, explicit: bool) -> Self {
         Self {

@@ -5,15 +5,25 @@
 
 use crate::tree::Expr;
 use datum::{Datum, codec};
+use std::sync::Arc;
 
-/// Whether two values are equal and also print alike.
+/// Whether two values are equal and also print alike. One that has not been fetched is identical only to itself.
 pub fn is_identical(a: &Datum, b: &Datum) -> bool {
     let bytes = |value: &Datum| {
         let mut bytes = Vec::new();
         codec::write_datum(value, &mut bytes);
         bytes
     };
-    a == b && bytes(a) == bytes(b)
+    match (a, b) {
+        (Datum::External(a), Datum::External(b)) => (a.table, a.pointer) == (b.table, b.pointer),
+        (Datum::External(_), _) | (_, Datum::External(_)) => false,
+        (Datum::Text(a), Datum::Text(b)) | (Datum::Json(a), Datum::Json(b)) => {
+            Arc::ptr_eq(a, b) || a == b
+        }
+        (Datum::Bytea(a), Datum::Bytea(b)) => Arc::ptr_eq(a, b) || a == b,
+        (Datum::Jsonb(a), Datum::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
+        _ => a == b && bytes(a) == bytes(b),
+    }
 }
 
 impl PartialEq for Expr {

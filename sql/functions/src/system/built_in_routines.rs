@@ -1,7 +1,7 @@
-//! The signatures of the built-in functions that run statements or look up types.
+//! The signatures of the built-in functions that run statements, look up types or use large objects.
 //!
-//! A kernel can do neither. So the planner binds their calls as it binds those of users' routines, and the session
-//! runs their bodies, which are in `sql/executor/src/built_in_routines`.
+//! A kernel can do none of that. So the planner binds their calls as it binds those of users' routines, and the session
+//! runs their bodies, which are in the modules `built_in_routines` and `large_objects` of `executor`.
 
 use datum::Datum;
 use expr::registry::Registry;
@@ -39,7 +39,30 @@ pub(crate) fn register(r: &mut Registry) {
             Volatility::Volatile;
     }
     r.strict("ts_rewrite(tsquery, text) tsquery", unbound).volatility = Volatility::Volatile;
+    r.volatility(Volatility::Volatile);
+    for signature in [
+        "lo_close(int4) int4",
+        "lo_creat(int4) oid",
+        "lo_create(oid) oid",
+        "lo_from_bytea(oid, bytea) oid",
+        "lo_get(oid) bytea",
+        "lo_get(oid, int8, int4) bytea",
+        "lo_lseek(int4, int4, int4) int4",
+        "lo_lseek64(int4, int8, int4) int8",
+        "lo_open(oid, int4) int4",
+        "lo_put(oid, int8, bytea) void",
+        "lo_tell(int4) int4",
+        "lo_tell64(int4) int8",
+        "lo_truncate(int4, int4) int4",
+        "lo_truncate64(int4, int8) int4",
+        "lo_unlink(oid) int4",
+        "loread(int4, int4) bytea",
+        "lowrite(int4, bytea) int4",
+    ] {
+        r.strict(signature, unbound);
+    }
     r.volatility(Volatility::Immutable).reads_session = false;
+    r.strict("lo_oid(oid) oid", |args, _| Ok(args[0].clone()));
 }
 
 /// Reached only where a function is called without the planner, as the step of an aggregate is.

@@ -208,6 +208,9 @@ fn register_descriptions(r: &mut Registry) {
     for signature in ["obj_description(oid) text", "obj_description(oid, name) text"] {
         r.strict(signature, |args, call| {
             let catalog = args.get(1).and_then(Datum::as_str).unwrap_or("");
+            if catalog == "pg_largeobject" {
+                return Ok(call.ctx.facts.large_objects().comment(oid(args, 0)?)?.into());
+            }
             Ok(call
                 .ctx
                 .facts

@@ -9,6 +9,9 @@ use expr::session_facts::{ObjectKind, ObjectName};
 use expr::{EvalResult, Invocation, Volatility};
 use sql_error::SqlError;
 
+/// The OID of `pg_largeobject`.
+const LARGE_OBJECT_CLASS: u32 = 2613;
+
 pub(crate) fn register(r: &mut Registry) {
     r.volatility(Volatility::Stable);
     macro_rules! privilege {
@@ -96,9 +99,23 @@ pub(crate) fn register_parameters(r: &mut Registry) {
     }
     r.strict("pg_get_acl(classid oid, objid oid, objsubid int4) text[]", |args, call| {
         let address = (oid(args, 0)?, oid(args, 1)?, crate::args::int4(args, 2)?);
-        let acl = call.ctx.facts.object_definitions().object_acl(address, call.ctx.types.version);
+        let acl = match address {
+            (LARGE_OBJECT_CLASS, oid, _) => call.ctx.facts.large_objects().acl(oid)?,
+            _ => call.ctx.facts.object_definitions().object_acl(address, call.ctx.types.version),
+        };
         Ok(acl.unwrap_or(Datum::Null))
     });
+    for signature in [
+        "has_largeobject_privilege(oid, text) bool",
+        "has_largeobject_privilege(name, oid, text) bool",
+        "has_largeobject_privilege(oid, oid, text) bool",
+    ] {
+        r.strict(signature, |args, call| {
+            let (user, _, privileges) = split(args, call)?;
+            let (objects, oid) = (call.ctx.facts.large_objects(), oid(args, args.len() - 2)?);
+            Ok(objects.has_privilege(user.as_deref(), oid, privileges)?.into())
+        });
+    }
     r.strict("makeaclitem(oid, oid, text, bool) text", make_acl_item);
     r.volatility(Volatility::Immutable);
 }

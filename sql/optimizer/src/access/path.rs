@@ -275,11 +275,18 @@ impl Request<'_> {
 
     /// Whether the entries of a secondary index hold all that is read.
     fn covers(&self, index: &IndexDescriptor, guaranteed: &[usize]) -> bool {
-        index.id != ROWS_INDEX && self.reads_only(self.table.index_ordinals(index), guaranteed)
+        let (held, included) =
+            (self.table.index_ordinals(index), self.table.included_ordinals(index));
+        index.id != ROWS_INDEX && self.reads_only(held, &included, guaranteed)
     }
 
-    /// Whether keys with the columns `held` and those of the row key hold all that is read.
-    pub fn reads_only(&self, mut held: Vec<usize>, guaranteed: &[usize]) -> bool {
+    /// Whether keys with the columns `held` and those of the row key, and a value with `included`, hold all that is read.
+    pub fn reads_only(
+        &self,
+        mut held: Vec<usize>,
+        included: &[usize],
+        guaranteed: &[usize],
+    ) -> bool {
         let Some(columns) = self.columns else { return false };
         held.extend(self.table.row_key_ordinals());
         let tested = self.conjuncts.iter().enumerate().filter(|(at, _)| !guaranteed.contains(at));
@@ -287,9 +294,10 @@ impl Request<'_> {
         tested.chain(columns.iter().copied()).filter(|column| *column < FOREIGN).all(|ordinal| {
             // The hidden row id is in every entry. Some types lose detail in keys: 1.0 and 1.00.
             let Some(column) = self.table.columns.get(ordinal) else { return true };
-            held.contains(&ordinal)
-                && memcmp::is_lossless(&column.ty)
-                && !self.table.has_nondeterministic_key(column)
+            included.contains(&ordinal)
+                || held.contains(&ordinal)
+                    && memcmp::is_lossless(&column.ty)
+                    && !self.table.has_nondeterministic_key(column)
         })
     }
 }

@@ -5,6 +5,7 @@ use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
 use crate::logical::{Col, Output, Query, Scan};
 use crate::read::Best;
+use datum::SqlType;
 use expr::Expr;
 use plan::optimize::{Environment, Executor, Options};
 use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
@@ -16,6 +17,8 @@ use syntax::Result;
 
 /// The rows of a subplan are kept between the executions of a subquery only if they are estimated at no more than this.
 const KEPT_ROWS_MAX: f64 = 100_000.0;
+
+const LARGE_VALUE_BYTES: f64 = 4096.0;
 
 /// A finished subplan.
 #[derive(Clone)]
@@ -246,6 +249,17 @@ impl Builder<'_> {
         }
         let (fields, estimate) = (node.fields.clone(), node.estimate);
         Arc::new(Node { op: Op::Vectorized(node), fields, estimate })
+    }
+
+    /// Whether the values of some column are mostly stored outside their rows. DataFusion fetches all of them. A sort or aggregate of
+    /// the row executor fetches only what it reads, and hands a large input over by itself.
+    pub fn has_large_values(&self, input: &Built) -> bool {
+        let is_vector =
+            |col: Col| matches!(self.estimator.columns.fields[col].ty.ty, SqlType::Vector(_));
+        let is_large = |col: &Col| {
+            !is_vector(*col) && self.estimator.column_bytes(*col) > Some(LARGE_VALUE_BYTES)
+        };
+        input.layout.iter().any(is_large)
     }
 
     /// Whether a hash join or a filter may run on DataFusion for its size, which reads ahead of what is wanted.

@@ -449,6 +449,7 @@ impl Builder<'_> {
         let rows = self.estimator.groups(groups.iter(), below.rows);
         let is_vectorized =
             presorted.is_empty() && self.estimator.env.options.executor != Executor::Row;
+        let may_be_large = presorted.is_empty() && !self.has_large_values(&input);
         let priced = |rows: f64| if is_vectorized { cost::vectorized(rows) } else { rows };
         let cost = priced(below.rows) * (cost::PROBE + cost::ROW * calls.len() as f64)
             + priced(rows) * cost::HASHED_ROW;
@@ -457,10 +458,10 @@ impl Builder<'_> {
         } else {
             below.streamed(rows, cost)
         };
-        let is_large = presorted.is_empty() && below.rows >= cost::VECTORIZED_ROWS_MIN;
+        let is_large = may_be_large && below.rows >= cost::VECTORIZED_ROWS_MIN;
         let exprs = groups.iter_mut().chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut));
         self.place(exprs, &input.layout);
-        let is_parallel = presorted.is_empty()
+        let is_parallel = may_be_large
             && calls.iter().all(AggregateCall::takes_any_order)
             && self.is_parallel(below);
         let aggregate = Aggregate {
@@ -567,10 +568,11 @@ impl Builder<'_> {
         };
         let mut keys = keys.to_vec();
         self.place(keys.iter_mut().map(|key| &mut key.expr), &input.layout);
-        let is_large = presorted == 0
-            && kept.unwrap_or(below.rows).min(below.rows) >= cost::VECTORIZED_ROWS_MIN;
+        let may_be_large = presorted == 0 && !self.has_large_values(&input);
+        let is_large =
+            may_be_large && kept.unwrap_or(below.rows).min(below.rows) >= cost::VECTORIZED_ROWS_MIN;
         // The startup cost belongs to an aggregate or a hash table below.
-        let is_parallel = presorted == 0
+        let is_parallel = may_be_large
             && self.is_parallel(Estimate { total: below.total - below.startup, ..below });
         let sort = |input| {
             Op::Sort(Arc::new(Sort { input, keys, presorted, is_rough, bound, is_parallel }))

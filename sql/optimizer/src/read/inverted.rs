@@ -48,7 +48,7 @@ pub(super) fn path(
         found.iter().filter(|own| own.is_whole).map(|own| own.conjunct).collect();
     let search = Search::All(found.into_iter().map(|own| own.search).collect());
     let inverted =
-        InvertedScan { search, covering: by_ordinal.reads_only(Vec::new(), &guaranteed) };
+        InvertedScan { search, covering: by_ordinal.reads_only(Vec::new(), &[], &guaranteed) };
     let estimate = cost_of(estimator, scan, &inverted, share);
     let sorted = by_ordinal.sorted_by_row_key();
     Some((

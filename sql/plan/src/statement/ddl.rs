@@ -195,6 +195,7 @@ pub enum DdlPlan {
         roles: Vec<Oid>,
         schemas: Vec<Oid>,
     },
+    LargeObjects(Vec<Oid>, LargeObjectChange),
     ReassignOwned {
         roles: Vec<Oid>,
         to: Oid,
@@ -331,6 +332,15 @@ impl DdlPlan {
             _ => false,
         }
     }
+}
+
+/// Its owner is not in the catalog, so the executor checks the privileges.
+#[derive(Clone, Debug)]
+pub enum LargeObjectChange {
+    Owner(Oid),
+    Comment(Option<String>),
+    /// `None` is ALL PRIVILEGES.
+    Grant(schema_changes::Grant, Option<catalog::Privileges>),
 }
 
 #[derive(Clone, Debug)]

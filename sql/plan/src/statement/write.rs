@@ -152,7 +152,7 @@ pub struct PolicyChecks {
 }
 
 impl PolicyChecks {
-    fn all(&self) -> impl Iterator<Item = &RowCheck> {
+    pub fn all(&self) -> impl Iterator<Item = &RowCheck> {
         [
             &self.insert,
             &self.update,

@@ -8,6 +8,7 @@ mod connection;
 mod counters;
 mod definitions;
 mod host;
+mod large_objects;
 mod privileges;
 mod replication_functions;
 mod scope;
@@ -250,6 +251,10 @@ impl SessionFacts for Facts {
     }
 
     fn administration(&self) -> &dyn Administration {
+        self
+    }
+
+    fn large_objects(&self) -> &dyn expr::session_facts::LargeObjectInquiry {
         self
     }
 }

@@ -11,6 +11,18 @@ use settings::Actor;
 use sql_error::{SqlError, SqlResult, sqlstate};
 
 impl Facts {
+    /// Without a name, those of the statement's role.
+    pub(super) fn rights_of(&self, user: Option<&str>) -> SqlResult<Rights> {
+        let actor = self.actor();
+        let role = match user {
+            None => Some(actor.role),
+            Some("public") => Some(0),
+            Some(user) => self.user_oid(user)?,
+        };
+        let actor = Actor { role: role.unwrap_or(0), ..actor };
+        Ok(actor.rights(self.scope.database, &self.scope.catalog))
+    }
+
     /// `None` if no object has that oid.
     pub(crate) fn privilege(
         &self,
@@ -19,14 +31,7 @@ impl Facts {
         object: &ObjectName<'_>,
         privileges: &str,
     ) -> SqlResult<Option<bool>> {
-        let actor = self.actor();
-        let role = match user {
-            None => Some(actor.role),
-            Some("public") => Some(0),
-            Some(user) => self.user_oid(user)?,
-        };
-        let rights = Actor { role: role.unwrap_or(0), ..actor }
-            .rights(self.scope.database, &self.scope.catalog);
+        let rights = self.rights_of(user)?;
         let known = match kind {
             // No role can be granted either, and a setting that any role may change needs none.
             ObjectKind::Parameter => {
@@ -142,7 +147,7 @@ impl Facts {
 }
 
 /// Each privilege of a list, and whether it asks for the right to pass it on.
-fn parse_privileges(list: &str, known: &[&str]) -> SqlResult<Vec<(String, bool)>> {
+pub(super) fn parse_privileges(list: &str, known: &[&str]) -> SqlResult<Vec<(String, bool)>> {
     let parse = |written: &str| {
         let lower = written.trim_blanks().to_ascii_lowercase();
         let plain = lower.strip_suffix(" with grant option");

@@ -7,6 +7,7 @@
 //! templates.rs  plans that simple queries share
 //! ```
 
+mod function_call;
 pub(crate) mod interrupt;
 pub(crate) mod lending;
 mod literals;
@@ -99,6 +100,19 @@ impl Session {
             Box::pin(fail_planning(self, error)).await;
         }
         self.noting(prepared)
+    }
+
+    /// The statement that calls a function with parameters, for the protocol's FunctionCall.
+    ///
+    /// # Errors
+    /// 42883 for an unknown OID, 0A000 for a function that returns a set, and those of `prepare`.
+    pub async fn prepare_call(&mut self, oid: u32) -> SqlResult<Arc<Prepared>> {
+        let found = self
+            .catalog()
+            .await
+            .and_then(|all| function_call::statement(oid, self.database.oid, &all));
+        let (sql, types) = self.noting(found)?;
+        self.prepare(&sql, &types).await
     }
 
     /// Looks for a newer catalog, for a value that the known one does not accept.

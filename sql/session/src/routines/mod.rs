@@ -3,12 +3,14 @@
 //! ```text
 //! loan.rs        a running statement lends its session to the routines that it calls
 //! frame.rs       one call: its role, its settings and its snapshot
+//! large_objects.rs  `lo_open` and its kin
 //! restricted.rs  a call within a security-restricted operation
 //! statements.rs  the statements of a body
 //! sql_body.rs    bodies in language SQL; those in PL/pgSQL are in `plpgsql`
 //! ```
 
 mod frame;
+mod large_objects;
 mod loan;
 mod restricted;
 mod sql_body;
@@ -47,6 +49,12 @@ impl Session {
         origin: Origin<'_>,
     ) -> SqlResult<Vec<Datum>> {
         if bound.oid < catalog::FIRST_NORMAL_OID {
+            if let Some(function) = executor::large_objects::Function::named(&bound.name)
+                && let Origin::Statement(facts) | Origin::Expression(facts) = origin
+            {
+                let calling = large_objects::call(self, (function, &bound.name), args, facts);
+                return Ok(vec![Box::pin(calling).await?]);
+            }
             let routine = built_in_routines::descriptor(bound, self.database.oid);
             let mut body = Body::enter(self, Some(&routine), origin)?;
             return run_body(Box::pin(built_in_routines::call(bound, args, &mut body))).await;

@@ -84,6 +84,10 @@ impl<'a> Sizes<'a> {
         Ok(bytes as i64)
     }
 
+    pub async fn of_large_objects(&self, database: &catalog::DatabaseDescriptor) -> SqlResult<i64> {
+        Ok(self.of_span(catalog::large_objects::Storage::of(database).span()).await?.total() as i64)
+    }
+
     pub async fn of_catalog(&self) -> SqlResult<i64> {
         Ok(self.of_span(persistence::span()).await?.total() as i64)
     }
@@ -92,10 +96,12 @@ impl<'a> Sizes<'a> {
         let keys = RowKeys::new(table);
         let rows = self.of_span(keys.span()).await?;
         let primary_index = if keys.is_hidden() { 0 } else { rows.keys };
+        let chunks = self.of_span(catalog::chunks::span(table.id));
         let mut bytes = match which {
-            RelationSize::Main | RelationSize::Table => return Ok(rows.total() - primary_index),
+            RelationSize::Main => return Ok(rows.total() - primary_index),
+            RelationSize::Table => return Ok(rows.total() - primary_index + chunks.await?.total()),
             RelationSize::Indexes => primary_index,
-            RelationSize::Total => rows.total(),
+            RelationSize::Total => rows.total() + chunks.await?.total(),
         };
         for index in table.secondary_indexes() {
             bytes += self.of_secondary_index(table, index).await?;

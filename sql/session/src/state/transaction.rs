@@ -26,6 +26,7 @@ use core_domain::{
 use datum::TypeContext;
 use executor::ddl::AtCommit;
 use executor::displaced::Displaced;
+use executor::large_objects::Descriptors;
 use executor::suspended::{Suspended, SuspendedQueries};
 use locks::{TableCheck, TableGuards};
 use parking_lot::Mutex;
@@ -74,6 +75,7 @@ pub struct Transaction {
     /// How many cursors it has declared.
     pub(crate) cursors: usize,
     pub(crate) suspended: SuspendedQueries,
+    pub(crate) large_objects: Descriptors,
     /// Microseconds since 1970: `now()`.
     pub(crate) started_at: i64,
     /// When `transaction_timeout` ends it.
@@ -116,6 +118,7 @@ pub struct Savepoint {
     pub(crate) pending_mark: usize,
     pub(crate) cursors_mark: usize,
     pub(crate) portals_mark: u64,
+    pub(crate) large_objects_mark: u64,
     pub(crate) analyses_mark: usize,
     pub(crate) read_only: bool,
     pub constraints: executor::deferred::Mark,
@@ -287,6 +290,7 @@ impl Transaction {
         self.isolation.keeps_snapshot()
             || self.as_of.is_some()
             || self.replication == Some(ReplicationMode::Provisional)
+            || self.large_objects.may_keep_snapshot()
             || core.has_exported_snapshot.load(Ordering::Relaxed)
             || is_planted(PlantedBug::IdleTransactionHoldsGarbage)
     }

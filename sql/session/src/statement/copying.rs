@@ -29,7 +29,7 @@ impl Session {
             let (limits, core) = (copy.state.ctx().limits, self.core.clone());
             let result = tokio::select! {
                 biased;
-                result = self.lending(copy.state.write(&chunk)) => result,
+                result = self.lending(copy.state.write(chunk)) => result,
                 error = unconstrained(core.limit_reached(limits)) => Err(error),
             };
             if let Err(error) = result {

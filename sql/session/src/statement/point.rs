@@ -29,6 +29,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::cluster_micros;
 use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
 use datum::{Datum, TypeContext};
+use executor::large_values::has_externals;
 use executor::point::{PointKey, Source};
 use executor::projection::{passes, project};
 use executor::statement::Outcome;
@@ -184,7 +185,8 @@ fn point_answer(
         (Some(value), Some(columns), _) => Some(pick(code, value, columns, params)?),
         (Some(value), None, Plan::Oltp(oltp)) => {
             let types = question.types.clone().unwrap_or_else(|| point_types(session));
-            compute(oltp, &code.decode(value, &oltp.columns).ok()?, params, &types)?
+            let row = code.decode(value, &oltp.columns).ok().filter(|row| !has_externals(row))?;
+            compute(oltp, &row, params, &types)?
         }
         (Some(_), None, _) => return None,
         (None, ..) => None,
@@ -248,7 +250,7 @@ fn compute(
     is_wanted.then(|| project(&plan.project, row, &eval)).transpose().ok()
 }
 
-/// Only what is asked for; `None` if the bytes are not a row.
+/// Only what is asked for; `None` if the bytes are not a row, or a value is external.
 fn pick(code: &TableCode, value: &[u8], columns: &[Source], params: &[Datum]) -> Option<Row> {
     let view = code.view(value).ok()?;
     let mut row = Vec::with_capacity(columns.len());
@@ -256,7 +258,9 @@ fn pick(code: &TableCode, value: &[u8], columns: &[Source], params: &[Datum]) ->
         row.push(match source {
             Source::Constant(value) => value.clone(),
             Source::Parameter(index) => params.get(*index)?.clone(),
-            Source::Column(ordinal) => code.column(&view, *ordinal).ok()?,
+            Source::Column(ordinal) => {
+                code.column(&view, *ordinal).ok().filter(|value| !value.is_external())?
+            }
         });
     }
     Some(row)

@@ -99,6 +99,7 @@ async fn return_to(session: &mut Session, start: &BlockStart) {
     session.core.uncommitted.lock().analyses.truncate(start.analyses);
     lost_race::begin_block_again(session).await;
     session.txn.temporary = None;
+    session.txn.large_objects = Default::default();
     session.txn.stream_failed = Arc::default();
     session.renew_effective();
 }

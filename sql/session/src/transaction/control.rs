@@ -114,6 +114,7 @@ impl Session {
             pending_mark: self.core.pending.lock().mark(),
             cursors_mark: self.txn.cursors,
             portals_mark: self.portals.bound,
+            large_objects_mark: self.txn.large_objects.mark(),
             analyses_mark: self.core.uncommitted.lock().analyses.len(),
             read_only: self.txn.read_only,
             constraints: self.core.deferred.lock().mark(),
@@ -131,6 +132,7 @@ impl Session {
         self.portals.undo(self.txn.savepoints[at].portals_mark);
         let savepoint = &self.txn.savepoints[at];
         self.portals.cursors.retain(|_, cursor| cursor.is_of_before(savepoint.cursors_mark));
+        self.txn.large_objects.rollback_to(savepoint.large_objects_mark);
         self.txn.catalog.clone_from(&savepoint.catalog);
         self.txn.temporary.clone_from(&savepoint.temporary);
         self.txn.at_commit.clone_from(&savepoint.at_commit);

@@ -243,6 +243,10 @@ pub enum Stmt {
         alters_group: bool,
     },
     Grant(Box<GrantStmt>),
+    AlterLargeObject {
+        oid: u32,
+        owner: RoleSpec,
+    },
     ReassignOwned {
         roles: Vec<RoleSpec>,
         to: RoleSpec,
@@ -367,6 +371,7 @@ pub enum CommentOn {
     Extension(Ident),
     Publication(Ident),
     EventTrigger(Ident),
+    LargeObject(u32),
     Collation(ObjectName),
     TextSearch(crate::schema::SearchClass, ObjectName),
     Routine(super::RoutineRef),
@@ -404,6 +409,7 @@ pub enum GrantOn {
         are_domains: bool,
     },
     Languages(Vec<Ident>),
+    LargeObjects(Vec<u32>),
     Routines(Vec<super::RoutineRef>),
     AllRoutinesInSchema(super::RoutineClass, Vec<Ident>),
     AllInSchema(crate::schema::SecurableKind, Vec<Ident>),

@@ -41,7 +41,7 @@ impl Parser<'_> {
             "publication" => self.alter_publication(),
             "subscription" => self.alter_subscription(),
             "language" => self.unsupported("ALTER LANGUAGE"),
-            "large" => self.unsupported("ALTER LARGE OBJECT"),
+            "large" => self.alter_large_object(),
             "operator" => self.alter_operator(),
             "statistics" => self.alter_statistics(),
             "tablespace" => self.unsupported("ALTER TABLESPACE"),
@@ -55,6 +55,21 @@ impl Parser<'_> {
             "text" => self.alter_text_search(),
             _ => Err(self.unexpected()),
         }
+    }
+
+    fn alter_large_object(&mut self) -> Result<Stmt> {
+        self.expect_words(&["large", "object"])?;
+        let oid = self.large_object()?;
+        self.expect_words(&["owner", "to"])?;
+        Ok(Stmt::AlterLargeObject { oid, owner: self.role_spec()? })
+    }
+
+    pub(super) fn large_object(&mut self) -> Result<u32> {
+        let (pos, number) = (self.pos(), self.integer()?);
+        u32::try_from(number).or(i32::try_from(number).map(i32::cast_unsigned)).map_err(|_| {
+            let message = format!("value \"{number}\" is out of range for type oid");
+            self.error_at(sql_error::sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message, pos)
+        })
     }
 
     fn alter_table(&mut self) -> Result<Stmt> {

@@ -20,6 +20,8 @@ impl Parser<'_> {
             CommentOn::Type { name: self.object_name()?, is_domain: which == 1 }
         } else if self.accept_word("extension") {
             CommentOn::Extension(self.name()?)
+        } else if self.accept_words(&["large", "object"]) {
+            CommentOn::LargeObject(self.large_object()?)
         } else if self.accept_word("publication") {
             CommentOn::Publication(self.name()?)
         } else if self.accept_words(&["event", "trigger"]) {

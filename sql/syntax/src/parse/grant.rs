@@ -15,10 +15,9 @@ const ROUTINES: [(&str, &str, RoutineClass); 3] = [
 ];
 
 /// Kinds of object that have no privileges here, by their first word.
-const OTHER_OBJECTS: [(&str, &str); 4] = [
+const OTHER_OBJECTS: [(&str, &str); 3] = [
     ("tablespace", "TABLESPACE"),
     ("foreign", "FOREIGN DATA WRAPPER or SERVER"),
-    ("large", "LARGE OBJECT"),
     ("parameter", "PARAMETER"),
 ];
 
@@ -118,6 +117,7 @@ impl Parser<'_> {
             Some(2) => SecurableKind::Schema,
             Some(3) => SecurableKind::Type,
             Some(_) => SecurableKind::Function,
+            None if self.accept_words(&["large", "objects"]) => SecurableKind::LargeObject,
             None => return Err(self.unexpected()),
         };
         self.grant_rest(revoke, grant_option, privileges, GrantOn::Future { kind, roles, schemas })
@@ -226,6 +226,9 @@ impl Parser<'_> {
                 names: self.object_names()?,
                 are_domains: word == "domain",
             });
+        }
+        if self.accept_words(&["large", "object"]) {
+            return Ok(GrantOn::LargeObjects(self.list(Self::large_object)?));
         }
         if self.accept_kind("language") {
             return Ok(GrantOn::Languages(self.names()?));

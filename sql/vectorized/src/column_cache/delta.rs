@@ -111,7 +111,7 @@ impl Delta {
 impl Change {
     /// Whether a reader of `slots` needs the row of the delta.
     pub fn affects(&self, slots: Slots) -> bool {
-        !self.replaces || self.slots.0 & slots.0 != 0
+        !self.replaces || self.slots.intersects(slots)
     }
 
     fn of(segment: &Segment, (key, value): (&[u8], &[u8])) -> Self {
@@ -132,6 +132,16 @@ impl Slots {
 
     pub fn of(slots: impl IntoIterator<Item = usize>) -> Self {
         Self(slots.into_iter().fold(0, |bits, slot| bits | (1u128 << slot.min(Self::LAST))))
+    }
+
+    /// Those in which `row` has an external value. All if it is damaged.
+    pub fn external_in(row: &RowView<'_>) -> Self {
+        row.externals()
+            .map_or(Self::ALL, |all| Self::of(all.iter().map(|(id, _)| usize::from(id.0) - 1)))
+    }
+
+    pub fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
     }
 
     fn all_except(slots: impl Iterator<Item = usize>) -> Self {

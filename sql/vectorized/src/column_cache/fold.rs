@@ -54,8 +54,17 @@ struct Folding<'a> {
 }
 
 impl Folding<'_> {
-    fn with_same_keys(&self) -> SqlResult<Segment> {
+    /// Those of the segment in which the delta has no external value.
+    fn columns(&self) -> Vec<(usize, Arc<Column>)> {
         let mut columns = self.segment.columns_of(self.code);
+        for (row, _) in self.rows.iter().filter(|(row, _)| row.has_externals()) {
+            columns.retain(|(ordinal, _)| !row.is_external(self.code.slot(*ordinal)));
+        }
+        columns
+    }
+
+    fn with_same_keys(&self) -> SqlResult<Segment> {
+        let mut columns = self.columns();
         for (ordinal, column) in &mut columns {
             let slots = Slots::of([self.code.slot(*ordinal)]);
             if self.delta.changes.iter().any(|change| change.affects(slots)) {
@@ -73,7 +82,7 @@ impl Folding<'_> {
             .min(keys.len().max(1));
         let rows_of = |part: usize| keys.len() * part / count..keys.len() * (part + 1) / count;
         let mut columns = vec![Vec::<(usize, Arc<Column>)>::new(); count];
-        for (ordinal, column) in self.segment.columns_of(self.code) {
+        for (ordinal, column) in self.columns() {
             let all = self.values(ordinal, &column)?;
             if count == 1 {
                 columns[0].push((ordinal, encoded(all)?));

@@ -109,6 +109,9 @@ impl ColumnScan for CachedScan {
                 Part::Undecided => continue,
             };
             let (part, eval) = (self.take_until(&segment.span.end), context.eval.borrow());
+            if !self.needed.iter().all(|at| segment.has_column(&self.query.code, *at)) {
+                return Ok(ScanStep::Rows(part));
+            }
             let Some((columns, examined)) =
                 self.query.select(&segment, &part, self.needed_slots, &eval)?
             else {

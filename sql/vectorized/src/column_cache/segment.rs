@@ -49,7 +49,7 @@ struct Shape {
     missing: Option<Vec<u8>>,
 }
 
-/// Collects ascending rows for a segment.
+/// Collects ascending rows for a segment. The segment lacks the columns that have an external value.
 pub(super) struct SegmentBuilder<'a> {
     code: &'a TableCode,
     columns: Vec<(usize, ColumnBuilder)>,
@@ -143,6 +143,7 @@ impl Segment {
             let is_equal = match row.slot(shape.slot).ok()? {
                 Slot::Payload(stored) => column.has_value(position, Some(stored)),
                 Slot::Null => column.has_value(position, None),
+                Slot::External(_) => false,
                 Slot::Absent => shape.missing.is_none() && column.has_value(position, None),
             };
             is_equal.then_some(shape.slot)
@@ -208,6 +209,9 @@ impl<'a> SegmentBuilder<'a> {
     pub fn append(&mut self, rows: &PackedRows) -> SqlResult<()> {
         for (key, value) in rows.iter() {
             let row = RowView::new(value)?;
+            if row.has_externals() {
+                self.columns.retain(|(ordinal, _)| !row.is_external(self.code.slot(*ordinal)));
+            }
             for (ordinal, builder) in &mut self.columns {
                 builder.append_column(self.code, &row, *ordinal)?;
             }

@@ -165,6 +165,9 @@ impl Query {
                 }
                 examined += 1;
                 let row = RowView::new(value).ok()?;
+                if row.has_externals() && slots.intersects(Slots::external_in(&row)) {
+                    return None;
+                }
                 if !self.stored.holds(&row)? {
                     continue;
                 }

@@ -182,7 +182,8 @@ impl Source {
                 let has_row_id = plan.columns.last() == Some(&code.width());
                 let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
                     let mut columns = builders.iter_mut().zip(&plan.columns);
-                    let Some(stored) = hit.row().filter(|_| !has_row_id) else {
+                    let Some(stored) = hit.row().filter(|row| !has_row_id && !row.has_externals())
+                    else {
                         hit.decode(&plan.columns, row)?;
                         return columns.try_for_each(|(builder, at)| builder.append(&row[*at]));
                     };
@@ -190,7 +191,7 @@ impl Source {
                 };
                 let given = match plan.columns.is_empty() {
                     true => reader.skip(&self.context, BATCH_ROWS).await?,
-                    false => reader.fill(&self.context, BATCH_ROWS, sink).await?,
+                    false => reader.fill(&self.context, BATCH_ROWS, Use::Arrays, sink).await?,
                 };
                 let Some(given) = given else { return Ok(None) };
                 count = given;

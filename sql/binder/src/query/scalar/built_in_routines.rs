@@ -1,4 +1,4 @@
-//! Calls of the built-in functions that run statements or look up types. They are bound as calls of routines, with the
+//! Calls of the built-in functions that run statements, look up types or use large objects. They are bound as calls of routines, with the
 //! function's own OID, so that the statement lends them its session.
 
 use crate::state::Binder;
@@ -19,6 +19,12 @@ pub(super) fn bind_built_in_routine(binder: &mut Binder<'_>, function: &mut Arc<
         }
         "connectby" | "crosstab" | "crosstab2" | "crosstab3" | "crosstab4" | "ts_stat" => {
             (RoutineForm::Set, function.columns.clone())
+        }
+        "lo_close" | "lo_creat" | "lo_create" | "lo_from_bytea" | "lo_get" | "lo_lseek"
+        | "lo_lseek64" | "lo_open" | "lo_put" | "lo_tell" | "lo_tell64" | "lo_truncate"
+        | "lo_truncate64" | "lo_unlink" | "loread" | "lowrite" => {
+            binder.found.acts_until_end = true;
+            (RoutineForm::Scalar, Vec::new())
         }
         _ => return,
     };

@@ -207,7 +207,7 @@ impl Checker<'_> {
                     let Some(LockedValue::Locked { value, .. }) = locked.pop() else {
                         return Err(lock_refused());
                     };
-                    let newest = self.keyed(other.key, value.as_deref())?;
+                    let newest = self.keyed(other.key, value.as_deref()).await?;
                     if let Some(other) =
                         newest.filter(|own| own.values.conflicts_with(&row.values, self.index))
                     {
@@ -275,15 +275,18 @@ impl Checker<'_> {
     async fn read(&self, keys: Vec<Key>) -> SqlResult<Vec<KeyedRow>> {
         self.ctx.check_cancel()?;
         let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
-        keys.into_iter()
-            .zip(stored)
-            .filter_map(|(key, value)| self.keyed(key, value.as_deref()).transpose())
-            .collect()
+        let mut rows = Vec::new();
+        for (key, stored) in keys.into_iter().zip(stored) {
+            rows.extend(self.keyed(key, stored.as_deref()).await?);
+        }
+        Ok(rows)
     }
 
-    fn keyed(&self, key: Key, stored: Option<&[u8]>) -> SqlResult<Option<KeyedRow>> {
+    /// `stored` is the newest version.
+    async fn keyed(&self, key: Key, stored: Option<&[u8]>) -> SqlResult<Option<KeyedRow>> {
         let Some(stored) = stored else { return Ok(None) };
-        let row = self.code.decode(stored, &self.index.columns().collect::<Vec<_>>())?;
+        let mut row = self.code.decode(stored, &self.index.columns().collect::<Vec<_>>())?;
+        self.ctx.values_at(ReadAt::Latest).fetch_row(&mut row, expr::Needs::all).await?;
         Ok(self.index.exclusion_key(&row, &self.ctx.eval())?.map(|values| KeyedRow { key, values }))
     }
 

@@ -11,11 +11,11 @@ use crate::write::postponed::Postponed;
 use crate::write::routing::{self, convert};
 use crate::write::triggers::{may_read_xmin, may_replace_updates};
 use crate::write::unique::Occupied;
-use crate::write::{Change, Effects, stored_xmin};
+use crate::write::{Change, Doomed, Effects, stored_xmin};
 use core_domain::{Key, LockMode};
 use datum::Datum;
+use expr::Needs;
 use plan::Check;
-use sql_base::Row;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::schema::TriggerEvent;
@@ -25,37 +25,40 @@ impl<'a> Modifier<'a> {
     pub async fn delete(
         &mut self,
         leaf: &Arc<TableCode>,
-        rows: Vec<(Key, Row)>,
+        mut rows: Vec<Doomed>,
     ) -> SqlResult<usize> {
         if !self.is_plain() {
             return Box::pin(self.delete_from_leaf(leaf, rows)).await;
         }
-        self.writer(leaf).delete(&rows, self.effects).await?;
+        self.writer(leaf).delete(&mut rows, self.effects).await?;
         Ok(rows.len())
     }
 
     async fn delete_from_leaf(
         &mut self,
         leaf: &Arc<TableCode>,
-        rows: Vec<(Key, Row)>,
+        rows: Vec<Doomed>,
     ) -> SqlResult<usize> {
         let writer = self.writer(leaf);
         let (mut doomed, mut xmins) = (Vec::with_capacity(rows.len()), Vec::new());
-        for (key, row) in rows {
+        for Doomed { key, mut row, externals } in rows {
             writer.refuse_stale(&key, "updated")?;
+            if self.has_triggers && !externals.is_empty() {
+                Box::pin(self.fetch_around(leaf, &mut [&mut row])).await?;
+            }
             let xmin = self.xmin_for_triggers(leaf, &key).await?;
             let mut event =
                 Event::of_row(Some(convert(row, &self.root, leaf)), None).with_xmin(xmin);
             if let (true, Some(row)) = (self.before(leaf, &mut event).await?, event.old) {
-                doomed.push((key, row));
+                doomed.push(Doomed { key, row, externals });
                 xmins.push(xmin);
             }
         }
         let queued = self.effects.queue.len();
-        writer.delete(&doomed, self.effects).await?;
+        writer.delete(&mut doomed, self.effects).await?;
         let (count, actions) = (doomed.len(), self.effects.queue.len() - queued);
         if self.has_triggers {
-            for ((_, row), xmin) in doomed.into_iter().zip(xmins) {
+            for (Doomed { row, .. }, xmin) in doomed.into_iter().zip(xmins) {
                 self.after(leaf, Event::of_row(Some(row), None).with_xmin(xmin), actions).await?;
             }
         }
@@ -149,8 +152,11 @@ impl<'a> Modifier<'a> {
         leaf: &Arc<TableCode>,
         change: Change,
     ) -> SqlResult<Option<Change>> {
-        let Change { key, old, mut lineage, new } = change;
+        let Change { key, mut old, mut lineage, externals, mut new } = change;
         self.writer(leaf).refuse_stale(&key, "updated")?;
+        if !externals.is_empty() {
+            Box::pin(self.fetch_around(leaf, &mut [&mut old, &mut new])).await?;
+        }
         lineage.xmin = self.xmin_for_triggers(leaf, &key).await?;
         let [old, mut new] = [old, new].map(|row| convert(row, &self.root, leaf));
         if may_replace_updates(&leaf.table) {
@@ -166,6 +172,7 @@ impl<'a> Modifier<'a> {
             key,
             old,
             lineage,
+            externals,
             new,
         }))
     }
@@ -203,7 +210,7 @@ impl<'a> Modifier<'a> {
         }
         let actions = self.effects.queue.len() - queued;
         let mut stored = Vec::with_capacity(changes.len());
-        for Change { key, old, lineage, new } in changes {
+        for Change { key, old, lineage, new, .. } in changes {
             if self.has_triggers {
                 let event = Event::of_row(Some(old), Some(new.clone())).with_xmin(lineage.xmin);
                 Box::pin(self.after(leaf, event, actions)).await?;
@@ -219,7 +226,8 @@ impl<'a> Modifier<'a> {
         from: &Arc<TableCode>,
         change: Change,
     ) -> SqlResult<Option<Stored>> {
-        let (Change { key, old, lineage, new }, ctx) = (change, self.ctx);
+        let (Change { key, mut old, lineage, externals, mut new }, ctx) = (change, self.ctx);
+        ctx.locked_values().fetch(&mut [&mut old, &mut new], Needs::all).await?;
         let new = convert(new, from, &self.root);
         routing::require_admitted(ctx, &self.root, &new)?;
         ctx.txn.lock(std::slice::from_ref(&key), LockMode::Exclusive, ctx.wait()).await?;
@@ -229,7 +237,8 @@ impl<'a> Modifier<'a> {
         }
         let writer = self.writer(from);
         // What becomes of the rows that refer to it depends on the insertion.
-        writer.delete(&[(key.clone(), old.clone())], &mut Effects::default()).await?;
+        let doomed = Doomed { key: key.clone(), row: old.clone(), externals };
+        writer.delete(&mut [doomed], &mut Effects::default()).await?;
         mark_moved(ctx, &from.table, &key)?;
         self.after_move(from, deletion).await?;
         let Some((to, new)) = self.admit(new, |policies| &policies.update).await? else {

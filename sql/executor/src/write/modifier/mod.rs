@@ -17,16 +17,19 @@ mod insert;
 use super::postponed::Postponed;
 use super::triggers::{Triggers, precedes_rows};
 use super::writer::ReadMark;
-use super::{CHUNK_ROWS, Effects, Rules, Writer, routing, violation};
+use super::{CHUNK_ROWS, Effects, Rules, Writer, needs, routing, violation};
 use crate::deferred::Event;
 use crate::execution::ExecContext;
 use crate::row_subqueries::RowEvaluator;
 use crate::table_code::{TableCode, TableParts};
+use catalog::rows::Externals;
 use catalog::{Oid, TableDescriptor};
 use core_domain::Key;
 use datum::Datum;
+use expr::Needs;
 use plan::{PolicyChecks, RowCheck, WritePlan};
 use sql_base::Row;
+use sql_base::memory::batch_bytes_max;
 use sql_error::SqlResult;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -180,6 +183,35 @@ impl<'a> Modifier<'a> {
         })
     }
 
+    /// The same for stored rows. A batch also ends when their large values, which may have to be fetched, fill it.
+    pub(super) fn batches_of_locked<T>(
+        &self,
+        rows: Vec<T>,
+        externals: fn(&T) -> &Externals,
+    ) -> impl Iterator<Item = Vec<T>> + use<T> {
+        let (size, mut rows) = (self.batch_rows(), rows.into_iter());
+        std::iter::from_fn(move || {
+            let mut bytes = 0;
+            let fits = |row: &&T| {
+                let has_room = bytes < batch_bytes_max();
+                bytes +=
+                    externals(row).iter().map(|(_, pointer)| pointer.bytes as usize).sum::<usize>();
+                has_room
+            };
+            match rows.as_slice().iter().take(size).take_while(fits).count() {
+                0 => None,
+                count if count == rows.len() => Some(std::mem::take(&mut rows).collect()),
+                count => Some(rows.by_ref().take(count).collect()),
+            }
+        })
+    }
+
+    /// Fetches what triggers and the partition constraint read of `rows`, which have the root's columns.
+    async fn fetch_around(&self, leaf: &TableCode, rows: &mut [&mut Row]) -> SqlResult<()> {
+        let needs = needs::around_row(self.ctx, &self.root, leaf, self.has_triggers)?;
+        self.ctx.locked_values().fetch(rows, || needs).await
+    }
+
     /// Fires the BEFORE statement triggers.
     pub async fn begin(&mut self) -> SqlResult<()> {
         if self.has_triggers {
@@ -307,6 +339,10 @@ impl<'a> Modifier<'a> {
         triggers.queue(event, actions, self.effects).await
     }
 
+    pub(super) fn has_policies(&self, of: Policies) -> bool {
+        self.policies.as_ref().is_some_and(|(policies, _)| !of(policies).is_empty())
+    }
+
     /// The first of some policies that a row of the root violates.
     pub(super) async fn violated_policy(
         &self,
@@ -341,8 +377,11 @@ impl<'a> Modifier<'a> {
         if self.policies.is_none() {
             return Ok(());
         }
-        let mut row = row.to_vec();
-        self.rules_of(leaf)?.get().generate(&mut row, &self.ctx.eval())?;
+        let (mut row, rules) = (row.to_vec(), self.rules_of(leaf)?);
+        let needs =
+            || Needs::of(rules.get().generated.iter().map(|(_, expr)| expr)).without_parts();
+        self.ctx.locked_values().fetch_row(&mut row, needs).await?;
+        rules.get().generate(&mut row, &self.ctx.eval())?;
         match self.violated_policy(of, &routing::convert(row, leaf, &self.root)).await? {
             Some(policy) => Err(violation::with_check(&self.root, &policy.name)),
             None => Ok(()),

@@ -1,7 +1,8 @@
-//! The trigger functions that PostgreSQL ships (its manual, 9.28), and that of the extension `moddatetime`.
+//! The trigger functions that PostgreSQL ships (its manual, 9.28), and those of the extensions `lo` and `moddatetime`.
 
 use super::Triggers;
 use crate::deferred::Event;
+use crate::large_objects::LargeObjects;
 use catalog::TableDescriptor;
 use catalog::trigger::TriggerDescriptor;
 use datum::{Datum, SqlType};
@@ -62,6 +63,31 @@ fn stamp(on: &Triggers<'_>, trigger: &TriggerDescriptor, event: Event) -> SqlRes
         _ => Datum::Timestamptz(now),
     };
     Ok(new)
+}
+
+/// `lo_manage`: deletes the large object that the row no longer refers to.
+pub(super) async fn unlink_replaced(
+    on: &Triggers<'_>,
+    trigger: &TriggerDescriptor,
+    event: Event,
+) -> SqlResult<Option<Row>> {
+    let (table, true, [name, ..]) = (&on.code.table, trigger.for_each_row, &trigger.arguments[..])
+    else {
+        let message = "lo_manage: must be fired for each row, with the name of a column";
+        return Err(SqlError::new(sqlstate::TRIGGER_PROTOCOL_VIOLATED, message));
+    };
+    let at = column(table, "column", name, &[SqlType::Oid, SqlType::Int4, SqlType::Int8], "oid")?;
+    let oid_in = |row: &Option<Row>| match row.as_ref()?[at] {
+        Datum::Oid(oid) => Some(oid),
+        Datum::Int4(oid) => Some(oid.cast_unsigned()),
+        Datum::Int8(oid) => oid.try_into().ok(),
+        _ => None,
+    };
+    if let Some(oid) = oid_in(&event.old).filter(|old| Some(*old) != oid_in(&event.new)) {
+        let weakened = on.ctx.for_trigger(table, trigger)?;
+        LargeObjects::of(weakened.as_deref().unwrap_or(on.ctx))?.unlink(oid).await?;
+    }
+    Ok(event.new.or(event.old))
 }
 
 fn update_tsvector(

@@ -115,6 +115,9 @@ impl Triggers<'_> {
         self.ctx.check_cancel()?;
         let function = match &trigger.function {
             FunctionRef::Routine(oid) => *oid,
+            FunctionRef::BuiltIn(name) if name == "lo_manage" => {
+                return Box::pin(built_in::unlink_replaced(self, trigger, event)).await;
+            }
             FunctionRef::BuiltIn(name) => return built_in::call(name, self, trigger, event),
         };
         let call = TriggerCall {
