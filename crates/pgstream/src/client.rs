@@ -10,8 +10,10 @@ use postgres_protocol::message::frontend;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Far above the text of any two rows that Shanghai can store.
-const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// PostgreSQL's own limit.
+const MESSAGE_BYTES_MAX: usize = 1 << 30;
+/// For a longer message, the process must have the memory.
+const UNCHECKED_BYTES_MAX: usize = 16 << 20;
 const RESULT_BYTES_MAX: usize = 256 << 20;
 const READ_BYTES: usize = 64 << 10;
 
@@ -198,11 +200,27 @@ impl Client {
         let (tag, length) = (header.get_u8(), header.get_u32() as usize);
         if !(4..=MESSAGE_BYTES_MAX).contains(&length) {
             let message =
-                format!("the server has sent a message of {length} bytes, and the limit is 64 MB");
+                format!("the server has sent a message of {length} bytes, and the limit is 1 GiB");
             return Err(Error::new("54000", message));
         }
-        Ok((self.input.len() > length)
-            .then(|| (tag, self.input.split_to(length + 1).freeze().slice(5..))))
+        if length > UNCHECKED_BYTES_MAX.max(self.input.capacity()) {
+            let missing = length + READ_BYTES - self.input.len();
+            // Its values are copied when they are read.
+            metering::bounded(2 * length, || Ok(())).map_err(
+                |refusal: metering::OutOfMemory| {
+                    Error::new("53200", format!("out of memory. {refusal}"))
+                },
+            )?;
+            self.input.reserve(missing);
+        }
+        if self.input.len() <= length {
+            return Ok(None);
+        }
+        let body = self.input.split_to(length + 1).freeze().slice(5..);
+        if length > UNCHECKED_BYTES_MAX {
+            self.input = BytesMut::from(&self.input[..]);
+        }
+        Ok(Some((tag, body)))
     }
 }
 

@@ -18,6 +18,7 @@ impl Move<'_> {
         if self.options.stream_back {
             self.prepare_way_back().await?;
         }
+        self.copy_large_objects().await?;
         self.catch_up().await?;
         let began = Instant::now();
         if let Err(error) = self.pause().await {
@@ -57,10 +58,11 @@ impl Move<'_> {
         }
         ensure!(
             self.is_source_as_compared().await?,
-            "the source's schema, roles or large objects have changed during the cut-over: run this command again"
+            "the source's schema or roles have changed during the cut-over: run this command again"
         );
         self.await_position(&position, Some(PAUSE_MAX)).await?;
         self.compare_in_pause().await?;
+        self.copy_large_objects().await?;
         // After the last change, which may be a TRUNCATE that restarts a sequence.
         self.set_sequences().await?;
         if self.options.stream_back {

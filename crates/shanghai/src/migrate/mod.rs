@@ -5,6 +5,7 @@
 //! obstacles.rs    what would stop the move later
 //! publication.rs  publishes tables without harm to the source   tables.rs  lists of tables
 //! follow.rs       waits for the copy and the stream
+//! large_objects.rs  copies those, which no stream has
 //! definitions.rs  compares all but the rows                     roles.rs   the roles among that
 //! compare.rs      checksums of both sides at one position
 //! cut_over.rs     stops the source's writes, sets the sequences
@@ -21,6 +22,7 @@ mod cut_over;
 mod definitions;
 mod dump;
 mod follow;
+mod large_objects;
 mod obstacles;
 mod publication;
 mod roles;
@@ -34,7 +36,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use connection::{connect, connect_to_target, parse_url};
 use pgstream::{Client, Mode, literal};
 use source::Stage;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -94,6 +96,8 @@ struct Move<'a> {
     compared_definitions: Option<[definitions::Definitions; 2]>,
     /// The versions of tables whose rows were found equal.
     compared_versions: BTreeSet<String>,
+    /// The version of each large object that both sides have.
+    copied_objects: BTreeMap<u32, u128>,
 }
 
 pub async fn run(options: Options) -> Result<()> {
@@ -169,8 +173,16 @@ impl<'a> Move<'a> {
             .await?
             .parse(0)?;
         let name = format!("shanghai_migrate_{database}");
-        let (compared_definitions, compared_versions) = Default::default();
-        Ok(Self { options, source, target, name, compared_definitions, compared_versions })
+        let (compared_definitions, compared_versions, copied_objects) = Default::default();
+        Ok(Self {
+            options,
+            source,
+            target,
+            name,
+            compared_definitions,
+            compared_versions,
+            copied_objects,
+        })
     }
 
     async fn carry_out(&mut self) -> Result<()> {
@@ -212,6 +224,8 @@ impl<'a> Move<'a> {
         self.publish().await?;
         self.follow().await?;
         self.compare().await?;
+        self.copy_large_objects().await?;
+        self.report_large_objects();
         if self.options.cut_over {
             return self.cut_over().await;
         }

@@ -5,10 +5,8 @@ use super::{show_progress, texts};
 use anyhow::Result;
 use pgstream::{Client, literal};
 
-/// A row with less text fits Shanghai's limit, and one with more does not. Shanghai is asked about those in between.
-const ROW_TEXT_BYTES: std::ops::Range<u64> = (256 << 10)..(24 << 20);
-/// The longest text need not be the largest stored row.
-const ROWS_TRIED: usize = 5;
+/// A row with less text fits any cluster. Shanghai is asked about larger ones.
+const ROW_TEXT_BYTES_MIN: u64 = 2 << 20;
 const NAMES_TRIED: usize = 10_000;
 
 /// A column of `regclass` or a similar type. Its values move as names, which Shanghai may lack or find ambiguous.
@@ -39,8 +37,7 @@ pub(super) async fn unsupported(source: &mut Client) -> Result<Vec<String>> {
         "SELECT concat('PostgreSQL does not publish the rows of the unlogged table ', c.oid::regclass)
          FROM {USER_RELATIONS} AND relkind = 'r' AND relpersistence = 'u'
          UNION ALL SELECT concat(c.oid::regclass, ' has a deferrable primary key, which Shanghai checks row by row: SET id = id + 1 would stop the move')
-         FROM {USER_RELATIONS} AND {IS_MOVED} AND c.oid IN (SELECT indrelid FROM pg_index WHERE indisprimary AND NOT indimmediate)
-         UNION ALL SELECT 'large objects are not supported' WHERE EXISTS (SELECT FROM pg_largeobject_metadata) ORDER BY 1"
+         FROM {USER_RELATIONS} AND {IS_MOVED} AND c.oid IN (SELECT indrelid FROM pg_index WHERE indisprimary AND NOT indimmediate) ORDER BY 1"
     );
     let mut all = texts(source, &all).await?;
     all.extend(path_dependent_functions(source, false).await?);
@@ -76,53 +73,44 @@ pub(super) async fn to_way_back(source: &mut Client) -> Result<Vec<String>> {
 
 /// Scans the tables that have values stored out of line.
 pub(super) async fn large_rows(source: &mut Client, target: &mut Client) -> Result<Vec<String>> {
-    // Users' types may run users' code, so text stands in for them.
     let tables = format!(
-        "SELECT nspname, relname, string_agg(quote_ident(attname), ', ' ORDER BY attnum),
-                string_agg(format('c%s %s', attnum, CASE WHEN base < 10000 AND base::text !~ '^(reg|aclitem)' THEN format_type(base, -1) ELSE 'text' END), ', ' ORDER BY attnum),
-                string_agg(format(CASE WHEN base IN ('text', 'varchar', 'bytea') THEN 'coalesce(octet_length(%I), 0)::int8' ELSE 'octet_length(concat(%I))::int8' END, attname), ' + ')
+        "SELECT nspname, relname, string_agg(format(CASE WHEN base IN ('text', 'varchar') THEN 'coalesce(octet_length(%I), 0)::int8'
+                 WHEN base = 'bytea'::regtype THEN '2 * coalesce(octet_length(%I), 0)::int8' ELSE 'octet_length(concat(%I))::int8' END, attname), ' + ')
          FROM (SELECT c.oid, nspname, relname FROM {USER_RELATIONS} AND {IS_MOVED} AND pg_relation_size(reltoastrelid) > 0) c,
-         LATERAL (SELECT attname, attnum, (SELECT coalesce(nullif(typbasetype, 0), t.oid)::regtype FROM pg_type t WHERE t.oid = atttypid) AS base
-                  FROM {COLUMNS} AND attgenerated <> 'v') a
+             LATERAL (SELECT attname, (SELECT coalesce(nullif(typbasetype, 0), t.oid)::regtype FROM pg_type t WHERE t.oid = atttypid) AS base
+                 FROM {COLUMNS} AND attgenerated <> 'v') a
          GROUP BY 1, 2"
     );
     let mut found = Vec::new();
     for row in source.query(&tables).await? {
-        let (table, [names, columns, size]) = (Table::of(&row), [2, 3, 4].map(|at| row.text(at)));
+        let (table, size) = (Table::of(&row), row.text(2));
         show_progress(&format!("Looking for large rows in {table}"));
         let largest = format!(
-            "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT ctid, {size} FROM ONLY {} WHERE {size} >= {} ORDER BY 2 DESC LIMIT {ROWS_TRIED}",
-            table.sql(),
-            ROW_TEXT_BYTES.start
+            "SELECT ctid, {size} FROM ONLY {} WHERE {size} >= {ROW_TEXT_BYTES_MIN} ORDER BY 2 DESC LIMIT 1",
+            table.sql()
         );
         for large in source.query(&largest).await? {
             let (place, bytes) = (literal(large.text(0)), large.parse::<u64>(1)?);
-            let read = format!("SELECT {names} FROM ONLY {} WHERE ctid = {place}", table.sql());
-            if bytes >= ROW_TEXT_BYTES.end
-                || !fits(target, columns, &source.row(&read).await?.0).await?
-            {
+            if let Some(error) = refusal(target, bytes).await? {
                 found.push(format!(
-                    "{table} has a row over the size limit of 3 MB: about {bytes} bytes, at ctid {place}"
+                    "{table} has a row over the size limit: {bytes} bytes as text, at ctid {place} ({error})"
                 ));
-                break;
             }
         }
-        source.query("COMMIT").await?;
     }
     Ok(found)
 }
 
-async fn fits(target: &mut Client, columns: &str, row: &[Option<String>]) -> Result<bool> {
-    let values = row.iter().map(|value| value.as_deref().map_or("NULL".to_owned(), literal));
-    let values = Vec::from_iter(values).join(", ");
-    let trial =
-        format!("CREATE TEMP TABLE trial ({columns}); INSERT INTO pg_temp.trial VALUES ({values})");
-    target.query("BEGIN").await?;
-    let tried = target.query(&trial).await;
+/// Why Shanghai does not take a value of this size. That depends on its memory.
+async fn refusal(target: &mut Client, bytes: u64) -> Result<Option<pgstream::Error>> {
+    let bytes = bytes.min(1 << 30);
+    target.query("BEGIN; CREATE TEMP TABLE trial (value text)").await?;
+    let tried =
+        target.query(&format!("INSERT INTO pg_temp.trial VALUES (repeat('x', {bytes}))")).await;
     target.query("ROLLBACK").await?;
     match tried {
-        Err(error) if error.is_transient() => Err(error.into()),
-        tried => Ok(!tried.is_err_and(|error| error.sqlstate == "54000")),
+        Err(error) if ["53200", "54000"].contains(&error.sqlstate.as_str()) => Ok(Some(error)),
+        tried => Ok(tried.map(|_| None)?),
     }
 }
 

@@ -23,6 +23,8 @@ impl Move<'_> {
         if let Some(existing) = tables_where(&mut self.target, "true").await?.first() {
             bail!("--to must be an empty database, and it has {existing}");
         }
+        let objects = self.target.query("SELECT FROM pg_largeobject_metadata LIMIT 1").await?;
+        ensure!(objects.is_empty(), "--to must be an empty database, and it has large objects");
         let unready = obstacles::source_flaws(&mut self.source).await?;
         let mut missing = obstacles::unsupported(&mut self.source).await?;
         let mut accepted = BTreeSet::from_iter(missing.clone());

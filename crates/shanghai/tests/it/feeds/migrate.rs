@@ -54,7 +54,7 @@ fn a_change_on_either_side_prevents_the_cut_over() {
     assert_names(&success(migrate(&from, &nodes, &[])), &["only on Shanghai: the role leftover"]);
     let is_leaked = "select obj_description(oid, 'pg_publication') ~ 'secret' from pg_publication";
     assert_eq!(ask(&from, is_leaked).unwrap(), "f");
-    psql(&from, "drop table old; select lo_create(7); drop role boss; create role newcomer; revoke staff from app;
+    psql(&from, "drop table old; drop role boss; create role newcomer; revoke staff from app;
         alter role app password 'b' createdb; grant select on p to app; alter database shanghai set lock_timeout = '1min'");
     psql(&to, "create index extra on p (id)");
     for side in [&from, &to] {
@@ -69,7 +69,6 @@ fn a_change_on_either_side_prevents_the_cut_over() {
         &report,
         &[
             "only on Shanghai: CREATE TABLE public.old",
-            "large objects",
             "only on Shanghai: the role boss",
             "only on the source: the role newcomer",
             "membership in staff",
@@ -123,8 +122,8 @@ fn a_change_after_the_comparison_or_an_interrupt_undoes_the_pause() {
         String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap()
     };
 
-    assert_names(&error_of(hold_pause("select lo_create(7)")), &["changed during the cut-over"]);
-    psql(&from, "select lo_unlink(7)");
+    assert_names(&error_of(hold_pause("create role latecomer")), &["changed during the cut-over"]);
+    psql(&from, "drop role latecomer");
 
     let mut fencing = hold_pause("begin; update t set n = 1; prepare transaction 'p'");
     overtime::blocking_until(|| ask(&from, "show transaction_read_only").as_deref() == Ok("on"));
@@ -263,22 +262,43 @@ fn the_subscription_goes_on_when_the_command_ends_during_the_comparison() {
 }
 
 #[test]
+fn large_values_and_large_objects_move() {
+    let (postgres, nodes) = (Postgres::start(), [crate::node()]);
+    let (from, to) = (postgres.server(), nodes[0].server());
+    psql(&to, "alter system set privileges = 'enforced'");
+    psql(&from, "create table page (id int primary key, views int, body text); insert into page values (1, 0, repeat('x', 70000000));
+        create role ann; create role bob; create role eve;
+        select lo_from_bytea(n, convert_to(repeat(md5(n::text), n), 'UTF8')) from generate_series(1, 250) n;
+        select lo_put(2, 100000, 'far'), lo_truncate(lo_open(3, 131072), 8192), lo_from_bytea(4000000000, repeat('y', 5000000)::bytea);
+        alter large object 1 owner to ann; comment on large object 1 is 'it''s one';
+        grant select on large object 1 to bob with grant option; set role bob; grant select on large object 1 to eve");
+    assert_names(&success(migrate(&from, &nodes, &[])), &["251 large objects"]);
+    psql(&from, "update page set views = 1; insert into page values (2, 0, repeat('z', 5000000));
+        select lo_unlink(4), lo_unlink(250), lo_put(5, 3, 'changed'), lo_create(300); grant update on large object 6 to public");
+    success(migrate(&from, &nodes, &["--cut-over"]));
+    let all = "select id, views, md5(body) from page order by 1;
+        select oid, md5(lo_get(oid)), case when oid = 1 then concat(lomowner::regrole, lomacl) end,
+            has_largeobject_privilege('eve', oid, 'update'), obj_description(oid, 'pg_largeobject') from pg_largeobject_metadata order by 1";
+    assert_eq!(ask(&to, all).unwrap(), ask(&from, all).unwrap());
+}
+
+#[test]
 fn check_names_what_would_stop_the_move() {
     let (postgres, nodes) = (Postgres::start(), [crate::node()]);
     let from = postgres.server();
     psql(&from, "create table shifting (id int primary key deferrable);
-        create table long as select repeat('x', 1600000) a, repeat('y', 1600000) b; create table huge as select repeat('x', 30000000);
-        create table fitting as select repeat('x', 2000000)::bytea, 'long'::regclass, '{0,999999}'::regtype[], null::regrole;
+        create table huge as select repeat('x', 30000000) a, repeat('y', 30000000) b;
+        create table fitting as select repeat('x', 2000000)::bytea, 'huge'::regclass, '{0,999999}'::regtype[], null::regrole;
         create domain callee as regproc;
         create table names as select 'abs(int)'::regprocedure::regproc::callee, '{pg_toast.pg_toast_1255}'::regclass[] tables;
         create schema lib; create function lib.base(int) returns int immutable return 1; create table indexed (a int);
         create function keyed(int) returns int immutable language plpgsql as 'begin return base($1); end'; create index on indexed (keyed(a))");
+    psql(&nodes[0].server(), "alter system set query_memory = '32MB'");
     let report = failure(migrate(&from, &nodes, &["--check"]));
     assert_names(
         &report,
         &[
             "public.shifting has a deferrable primary key",
-            "public.long has a row over",
             "public.huge has a row over",
             "public.names.callee has a value that cannot be read",
             "public.names.tables has a value that cannot be read",

@@ -57,10 +57,9 @@ const TYPES: [(&str, &[&str]); 22] = [
 ];
 
 /// Changes of one side alone: whether that is the source, the statement, and what the refusal must name.
-pub const UNSUPPORTED: [(bool, &str, &str); 14] = [
+pub const UNSUPPORTED: [(bool, &str, &str); 12] = [
     (true, "drop table audit_old", "audit_old"),
     (true, "alter table audit detach partition audit_old", "audit_old"),
-    (true, "select lo_create(0)", "large objects"),
     (true, "drop role seed_boss; create role seed_new", "seed_boss"),
     (true, "alter role seed_app password 'b'", "another password"),
     (true, "revoke seed_staff from seed_app", "seed_staff"),
@@ -69,7 +68,6 @@ pub const UNSUPPORTED: [(bool, &str, &str); 14] = [
     (true, "alter table audit_old rename to renamed; delete from renamed", "renamed"),
     (true, "alter table audit_old set unlogged", "unlogged table"),
     (true, "alter type mood add value 'mad'", "'mad'"),
-    (true, "insert into audit values (repeat('x', 4000000))", "too large"),
     (false, "grant all on audit to public", "GRANT ALL"),
     (false, "delete from audit_old", "audit_old differs"),
 ];
