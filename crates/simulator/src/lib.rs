@@ -14,6 +14,7 @@
 //! faults/      what goes wrong
 //! session.rs   a client's connections
 //! inspect.rs   the true state of the cluster
+//! chunks.rs    whether the rows and their large values agree
 //! world/       machines, network, disks and clocks
 //! timeline.rs  a run's log, hash and failure
 //! dice.rs      random choices
@@ -26,6 +27,7 @@
 #![recursion_limit = "256"]
 
 mod child;
+mod chunks;
 pub mod cli;
 mod dice;
 mod faults;

@@ -246,6 +246,7 @@ impl Run {
         for (name, workload) in &self.workloads {
             self.insist(name, session, async |session| workload.verify(session).await).await;
         }
+        eventually("large values", async || crate::chunks::chunks_are_exact(world).await).await;
         for table in self.tables.iter() {
             let verify = async |session: &mut Session| table.verify_and_drop_indexes(session).await;
             for _ in 0..self.insist("indexes", session, verify).await {

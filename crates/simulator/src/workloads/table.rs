@@ -1,6 +1,6 @@
 //! A workload's table, described so that other workloads can split, change and restore it.
 
-use super::features::Features;
+use super::features::{Features, large};
 use super::keys::{Key, Tag};
 use crate::dice::Dice;
 use crate::session::{Result, Session, require};
@@ -70,7 +70,8 @@ impl Layout {
 
     /// For a workload that needs `id` alone as the key, or that accounts for every update.
     pub fn untagged(self) -> Self {
-        if matches!(self.key, Key::Tagged(_)) { Self { key: Key::Numeric, ..self } } else { self }
+        let key = if matches!(self.key, Key::Tagged(_)) { Key::Numeric } else { self.key };
+        Self { key, features: Features { untouched: true, ..self.features }, ..self }
     }
 
     /// For a table with an expiry of its own, or with a conflict strategy.
@@ -125,7 +126,10 @@ impl Table {
         if key == Key::Tagged(Tag::Citext) {
             block += "CREATE EXTENSION IF NOT EXISTS citext; ";
         }
-        let columns = key.around(&format!("{columns}, {more_columns}"));
+        let mut columns = key.around(&format!("{columns}, {more_columns}"));
+        if features.large {
+            columns += &format!(", bulk text DEFAULT {}", large::value("1"));
+        }
         block += &format!("CREATE TABLE {name} ({columns}, PRIMARY KEY ({}))", key.columns());
         match self.layout.shape {
             Shape::Plain => {}
@@ -142,7 +146,9 @@ impl Table {
             Shape::Referenced => block += &format!("; {}", self.referrer(&format!("{name}_notes"))),
         }
         if self.layout.has_index {
-            block += &format!("; CREATE INDEX ON {name} ({indexed})");
+            let included = if features.large { " INCLUDE (bulk)" } else { "" };
+            block +=
+                &format!("; CREATE INDEX {name}_{indexed}_idx ON {name} ({indexed}){included}");
         }
         if features.vector_indexed {
             block += "; CREATE EXTENSION IF NOT EXISTS vector";

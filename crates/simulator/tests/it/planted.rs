@@ -12,6 +12,7 @@ fn features_and_drills_find_planted_bugs() {
         (ALL, "StallsAreNotReported", "expiry is stalled, but"),
         (ALL, "DeletesNeedRoom", "53100 without a write that needs room"),
         ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
+        ("replaced_large_value", "ReplacedValuesStay", "is left over"),
         (ALL, "SlotSurvivesRestore", "is not lost, and misses a new row"),
     ] {
         let (has_passed, printed) = simulator(&format!(

@@ -7,6 +7,7 @@
 //! | `respelled.rs` | A key that changes to an equal value still names one row. |
 //! | `expiring.rs` | Expired rows go. The table's workload misses no other. |
 //! | `vector_indexed.rs` | A search for all rows gives those of its snapshot. |
+//! | `large.rs` | A value outside its row, and a large object, are read whole. `inspect` finds no chunk missing or left over. |
 //! | `cloned.rs` | A copy of the database has the table's rows and indexes, and its rows expire. |
 //! | `published.rs` | Each change of a stream applies to the rows before it, and all add up to the table. |
 //! | `subscribed.rs` | A subscriber comes to have the same rows. |
@@ -15,6 +16,7 @@
 
 mod cloned;
 mod expiring;
+pub(super) mod large;
 pub(super) mod published;
 mod respelled;
 mod subscribed;
@@ -31,6 +33,7 @@ type Has = fn(&Table) -> bool;
 /// In the order in which they wind down: those that change rows come before those that follow the changes.
 pub(super) const CHECKERS: &[(Has, Kind)] = &[
     (IS_TAGGED, Kind::of::<respelled::Respelled>()),
+    (IS_LARGE, Kind::of::<large::Large>()),
     (IS_EXPIRING, Kind::of::<expiring::Expiring>()),
     (IS_VECTOR_INDEXED, Kind::of::<vector_indexed::VectorIndexed>()),
     (IS_CLONED, Kind::of::<cloned::Cloned>()),
@@ -41,6 +44,7 @@ pub(super) const CHECKERS: &[(Has, Kind)] = &[
 const IS_TAGGED: Has = |table| matches!(table.layout.key, Key::Tagged(_));
 const IS_EXPIRING: Has = |table| table.layout.features.expiring;
 const IS_VECTOR_INDEXED: Has = |table| table.layout.features.vector_indexed;
+const IS_LARGE: Has = |table| table.layout.features.large;
 const IS_CLONED: Has = |table| table.layout.features.cloned;
 const IS_PUBLISHED: Has = |table| table.layout.features.published;
 const IS_SUBSCRIBED: Has = |table| table.layout.features.subscribed;
@@ -55,13 +59,26 @@ pub struct Features {
     pub cloned: bool,
     /// Half of its workload's writing transactions are prepared first.
     pub prepared: bool,
+    /// Its rows have a value that is stored outside them.
+    pub large: bool,
+    /// No checker may update its rows.
+    pub untouched: bool,
 }
 
 impl Features {
     pub fn choose(dice: &mut Dice, percent: u64) -> Self {
-        let [published, subscribed, expiring, vector_indexed, cloned, prepared] =
-            [(); 6].map(|()| dice.chance(percent));
-        Self { published, subscribed, expiring, vector_indexed, cloned, prepared }
+        let [published, subscribed, expiring, vector_indexed, cloned, prepared, large] =
+            [(); 7].map(|()| dice.chance(percent));
+        Self {
+            published,
+            subscribed,
+            expiring,
+            vector_indexed,
+            cloned,
+            prepared,
+            large,
+            untouched: false,
+        }
     }
 
     /// Whether a table made with LIKE would have them too.
