@@ -5,6 +5,7 @@
 //! /table/<id>/1/<OID>                         Metadata, as a record
 //! /table/<id>/2/<OID>                         the comment
 //! /table/<id>/3/<OID><page number>            up to PAGE_BYTES bytes
+//! /table/<id>/4/<OID of a role>               no value: it is only locked, and deleted by DROP ROLE
 //! ```
 //!
 //! Numbers in keys take 4 bytes, big-endian. Bytes that no page has are zeros.
@@ -17,6 +18,7 @@ use core_domain::{Key, Span, TableId, Value, record};
 use serde::{Deserialize, Serialize};
 use sql_error::SqlError;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use syntax::schema::SecurableKind;
 
@@ -65,6 +67,11 @@ impl Storage {
         [Key::index_prefix(self.0, part as u32).as_slice(), &oid.to_be_bytes()].concat().into()
     }
 
+    /// A transaction that makes an object depend on `role` shares a lock on this key, so that DROP ROLE waits for it.
+    pub fn role_key(self, role: Oid) -> Key {
+        [Key::index_prefix(self.0, 4).as_slice(), &role.to_be_bytes()].concat().into()
+    }
+
     pub fn page_key(self, oid: Oid, page: u32) -> Key {
         [self.key(Part::Pages, oid).as_slice(), &page.to_be_bytes()].concat().into()
     }
@@ -96,6 +103,12 @@ impl Metadata {
     pub fn acl(&self) -> Cow<'_, Acl> {
         let default = || Cow::Owned(Acl::default_for(SecurableKind::LargeObject, self.owner));
         self.acl.as_ref().map_or_else(default, Cow::Borrowed)
+    }
+
+    /// The owner, and the roles that the ACL names.
+    pub fn roles(&self) -> BTreeSet<Oid> {
+        let items = self.acl.iter().flat_map(Acl::items);
+        items.flat_map(|item| [item.grantee, item.grantor]).chain([self.owner]).collect()
     }
 
     pub fn set_owner(&mut self, owner: Oid) {

@@ -149,7 +149,9 @@ impl<'a> LargeObjects<'a> {
         }
         let acl =
             schema_changes::grant::acl_of_new_large_object(self.catalog, self.database.oid, owner);
-        self.store(oid, &Metadata { owner, acl, bytes: 0 }).await?;
+        let object = Metadata { owner, acl, bytes: 0 };
+        self.keep_roles(object.roles()).await?;
+        self.store(oid, &object).await?;
         Ok(oid)
     }
 

@@ -3,13 +3,15 @@
 use super::{LargeObjects, Scan};
 use crate::execution::ExecContext;
 use catalog::acl::PUBLIC;
+use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::large_objects::{Metadata, Part, Storage, address};
 use catalog::{Catalog, Oid};
-use core_domain::{Feature, ReadAt};
+use core_domain::{Feature, LockMode, LockedValue, ReadAt};
 use plan::{DdlPlan, LargeObjectChange};
 use schema_changes::grant::grant_on_large_object;
 use schema_changes::role::owned::revoke_all_from;
 use sql_error::{SqlError, SqlResult, sqlstate};
+use std::collections::BTreeSet;
 
 /// DROP ROLE names so many objects.
 const NAMED_MAX: usize = 100;
@@ -68,6 +70,7 @@ impl LargeObjects<'_> {
         if let Some(warning) = apply(&mut object)? {
             self.host.notice(SqlError::warning(warning.sqlstate, warning.message));
         }
+        self.keep_roles(object.roles()).await?;
         if let LargeObjectChange::Comment(text) = change {
             let key = self.storage().key(Part::Comment, oid);
             match text.clone().filter(|text| !text.is_empty()) {
@@ -76,6 +79,25 @@ impl LargeObjects<'_> {
             }
         }
         self.store(oid, &object).await
+    }
+
+    /// Makes DROP ROLE of any of `roles` wait for this transaction. Fails with 42704 if one has been dropped since the statement began.
+    pub(super) async fn keep_roles(&self, mut roles: BTreeSet<Oid>) -> SqlResult<()> {
+        roles.retain(|role| ![PUBLIC, BOOTSTRAP_ROLE].contains(role));
+        if roles.is_empty() {
+            return Ok(());
+        }
+        let began = self.txn.statement().snapshot.unwrap_or_default();
+        let keys = Vec::from_iter(roles.iter().map(|role| self.storage().role_key(*role)));
+        for (role, locked) in
+            roles.iter().zip(self.txn.lock(&keys, LockMode::Share, self.wait).await?)
+        {
+            if matches!(locked, LockedValue::Locked { committed_at, .. } if committed_at > began) {
+                let message = format!("role {role} was concurrently dropped");
+                return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
+            }
+        }
+        Ok(())
     }
 
     fn give_away(&self, oid: Oid, object: &mut Metadata, owner: Oid) -> SqlResult<()> {
@@ -92,6 +114,7 @@ impl LargeObjects<'_> {
     }
 
     async fn reassign(&self, roles: &[Oid], to: Oid) -> SqlResult<()> {
+        self.keep_roles([to].into()).await?;
         self.update_all(|object| {
             if roles.contains(&object.owner) {
                 object.set_owner(to);
@@ -168,7 +191,11 @@ impl LargeObjects<'_> {
     async fn refuse_if_used(&self, roles: &[Oid]) -> SqlResult<()> {
         let (mut found, mut lines) = (None, Vec::new());
         for database in self.catalog.databases() {
-            let mut scan = Scan::new(Storage::of(database).of_all(Part::Metadata), ReadAt::Latest);
+            let storage = Storage::of(database);
+            let keys = Vec::from_iter(roles.iter().map(|role| storage.role_key(*role)));
+            self.txn.lock(&keys, LockMode::Exclusive, self.wait).await?;
+            keys.into_iter().try_for_each(|key| self.txn.delete(key))?;
+            let mut scan = Scan::new(storage.of_all(Part::Metadata), ReadAt::Latest);
             let mut unnamed = 0;
             while let Some(page) = scan.next(self.txn).await? {
                 for (key, stored) in page {
