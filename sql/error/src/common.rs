@@ -85,6 +85,15 @@ impl SqlError {
         Self::new(sqlstate::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
     }
 
+    /// `verb`: what the statement was about to do to the row.
+    pub fn already_modified(verb: &str) -> Self {
+        let message = format!(
+            "tuple to be {verb} was already modified by an operation triggered by the current command"
+        );
+        Self::new(sqlstate::TRIGGERED_DATA_CHANGE_VIOLATION, message)
+            .with_hint("Change other rows of the table in an AFTER trigger.")
+    }
+
     pub fn no_role(name: &str) -> Self {
         Self::new(sqlstate::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
     }

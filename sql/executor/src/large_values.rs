@@ -5,7 +5,7 @@
 //! row. `write/large_values.rs` stores and deletes them.
 
 use catalog::chunks;
-use core_domain::{Key, KvReads, ReadAt, TableId};
+use core_domain::{Key, KvReads, ReadAt, TableId, Value};
 use datum::external::{External, Pointer};
 use datum::{Datum, codec};
 use expr::{EvalContext, Needs};
@@ -21,6 +21,8 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 pub struct ValueReader<'a> {
     pub txn: &'a dyn KvReads,
     pub read_at: ReadAt,
+    /// Whether the rows have a lock that keeps other transactions from updating them.
+    pub is_locked: bool,
     pub eval: EvalContext<'a>,
 }
 
@@ -38,6 +40,20 @@ struct Wanted {
 #[inline]
 pub fn has_externals(row: &[Datum]) -> bool {
     row.iter().any(Datum::is_external)
+}
+
+/// The whole of `value`, if it has one chunk and `read` finds that. No snapshot is needed: a chunk never changes, and its key is
+/// not used again.
+#[cold]
+pub fn from_one_chunk(value: &External, read: impl FnOnce(&Key) -> Option<Value>) -> Option<Datum> {
+    let External { table, pointer, ty, .. } = value;
+    if pointer.bytes_of(0) != pointer.whole() {
+        return None;
+    }
+    let stored = read(&chunks::key(TableId::from_u64(*table), pointer, 0))?;
+    let mut payload: Arc<[u8]> = std::iter::repeat_n(0, pointer.bytes as usize).collect();
+    chunks::decode(&stored, Arc::make_mut(&mut payload))
+        .then(|| codec::read_shared(ty, payload).ok())?
 }
 
 impl ValueReader<'_> {
@@ -187,6 +203,9 @@ impl ValueReader<'_> {
     fn missing(&self, key: &Key) -> SqlError {
         if self.read_at != ReadAt::Latest {
             return SqlError::corrupted(format!("chunk {key} of a large value is missing"));
+        }
+        if self.is_locked {
+            return SqlError::already_modified("updated");
         }
         // The row was read without a lock that keeps updates away.
         let message = "could not serialize access due to concurrent update";

@@ -3,6 +3,7 @@
 //! IS NULL and the lengths of text and bytea need only the pointer. `substring` and `left` need some chunks. All else needs the
 //! whole value.
 
+use crate::Volatility;
 use crate::context::EvalContext;
 use crate::error::EvalResult;
 use crate::tree::{BoundFunction, Expr};
@@ -56,7 +57,7 @@ impl Needs {
                     if let Some(partial) = Partial::of(func)
                         && let [value, rest @ ..] = args.as_slice()
                         && let Some(column) = column_of(value)
-                        && !rest.iter().any(|arg| arg.is_volatile() || arg.calls_routine()) =>
+                        && rest.iter().all(is_repeatable) =>
                 {
                     self.parts.push((column, partial, rest.to_vec()));
                     open.extend(rest);
@@ -112,6 +113,12 @@ impl Needs {
         }
         Some(parts)
     }
+}
+
+/// An argument is evaluated to choose the chunks, and again for the result. A stable function such as `current_setting` may change
+/// in between.
+fn is_repeatable(arg: &Expr) -> bool {
+    arg.volatility() == Volatility::Immutable && !arg.calls_routine()
 }
 
 /// The column that `expr` passes on unchanged.

@@ -53,7 +53,12 @@ impl QueryContext {
     /// For the large values of the rows that its operators read.
     #[inline]
     pub(crate) fn values(&self) -> ValueReader<'_> {
-        ValueReader { txn: &*self.exec.txn, read_at: self.exec.read_at, eval: self.eval.borrow() }
+        ValueReader {
+            txn: &*self.exec.txn,
+            read_at: self.exec.read_at,
+            is_locked: false,
+            eval: self.eval.borrow(),
+        }
     }
 
     pub(crate) fn has_called_other_nodes(&self) -> bool {

@@ -24,7 +24,7 @@ use crate::stream::{RowSource, RowStream};
 use crate::table_code::TableCode;
 use crate::{calls, row_locks};
 use async_trait::async_trait;
-use core_domain::{LockMode, LockedValue};
+use core_domain::{LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::{EvalContext, Expr, Needs};
 use plan::{Access, OltpPlan, SortKey};
@@ -399,7 +399,7 @@ async fn lock(
                 .and_columns(plan.project.iter().flat_map(Expr::columns))
         };
         if has_externals(&row) {
-            ctx.locked_values().fetch_row(&mut row, needs).await?;
+            ctx.values_at(ReadAt::Latest).fetch_row(&mut row, needs).await?;
             memory.bytes(row_bytes(&row))?;
         }
         // A volatile filter is not asked twice about one version of a row.

@@ -21,7 +21,7 @@ use crate::table_code::TableCode;
 use crate::{displaced, row_locks};
 use async_trait::async_trait;
 use catalog::TableDescriptor;
-use core_domain::{Key, LockMode, LockedValue};
+use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::{Expr, Needs};
 use parking_lot::Mutex;
@@ -255,7 +255,7 @@ async fn lock_source(
                     continue;
                 }
                 let mut row = code.decode_all(&value)?;
-                exec.locked_values().fetch_row(&mut row, Needs::all).await?;
+                exec.values_at(ReadAt::Latest).fetch_row(&mut row, Needs::all).await?;
                 Some(reordered(&row, &code.table, table))
             }
             LockedValue::Locked { value: None, .. } | LockedValue::Skipped => None,

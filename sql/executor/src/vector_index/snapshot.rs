@@ -123,7 +123,12 @@ impl<'a> Snapshot<'a> {
             for (at, stored) in (start..).zip(values) {
                 let Some(stored) = stored else { continue };
                 let mut row = self.code.decode(&stored, &self.columns)?;
-                let large = ValueReader { txn: self.txn, read_at: self.read_at, eval: self.eval() };
+                let large = ValueReader {
+                    txn: self.txn,
+                    read_at: self.read_at,
+                    is_locked: false,
+                    eval: self.eval(),
+                };
                 large.fetch_row(&mut row, Needs::all).await?;
                 if let Some(value) = self.indexed_value(&row)? {
                     visit(at, stored, value)?;

@@ -170,7 +170,9 @@ impl<'a> Children<'a> {
                     match answer {
                         LockedValue::Locked { value: Some(value), .. } => {
                             let mut row = self.code.decode_all(&value)?;
-                            ctx.locked_values().fetch_row(&mut row, || self.needs()).await?;
+                            ctx.values_at(ReadAt::Latest)
+                                .fetch_row(&mut row, || self.needs())
+                                .await?;
                             match self.have(&row, ctx) {
                                 true => locked.push((
                                     Found::new(key, row),

@@ -78,7 +78,7 @@ async fn insert_group<'a>(
     for (place, position) in placed.into_iter().zip(positions) {
         // Only a routine that claims not to be volatile can write in the middle of a batch.
         if nested_writes() != when_prepared {
-            return Err(super::violation::already_modified("updated"));
+            return Err(SqlError::already_modified("updated"));
         }
         // What was in the way may have been moved by a row before this one.
         if ground.in_the_way(&place, &ground.occupied)?.is_none() && !ground.holds(&place) {

@@ -73,8 +73,11 @@ fn may_read(trigger: &TriggerDescriptor, column: &ColumnDescriptor, ctx: &ExecCo
     if !trigger.for_each_row {
         return false;
     }
+    let is_deferrable = trigger.constraint.as_ref().is_some_and(|own| own.deferrable);
     match &trigger.function {
         FunctionRef::BuiltIn(name) => !matches!(name.as_str(), "lo_manage" | "moddatetime"),
+        // Its function may be replaced before it fires.
+        FunctionRef::Routine(_) if is_deferrable => true,
         // The returned row is checked against lengths and domains.
         FunctionRef::Routine(_) if column.ty.typmod >= 0 || column.ty.domain.is_some() => true,
         FunctionRef::Routine(oid) => ctx.catalog.routine(*oid).is_none_or(|routine| {

@@ -150,13 +150,6 @@ pub(super) fn moved_by_trigger(code: &TableCode, trigger: &str) -> SqlError {
     ))
 }
 
-pub(super) fn already_modified(verb: &str) -> SqlError {
-    let message = format!(
-        "tuple to be {verb} was already modified by an operation triggered by the current command"
-    );
-    SqlError::new("27000", message).with_hint("Change other rows of the table in an AFTER trigger.")
-}
-
 pub(super) fn duplicate_row_key(code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
     let ordinals = code.table.row_key_ordinals();
     duplicate(code, row_key_name(code), key_text(&code.table, &ordinals, row, types), ordinals)

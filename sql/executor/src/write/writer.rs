@@ -99,7 +99,7 @@ impl<'a> Writer<'a> {
     pub(super) fn refuse_stale(&self, key: &Key, verb: &str) -> SqlResult<()> {
         match self.read_at_mark {
             Some(mark) if self.ctx.txn.has_written(key, mark.place) => {
-                Err(violation::already_modified(verb))
+                Err(SqlError::already_modified(verb))
             }
             _ => Ok(()),
         }
@@ -121,13 +121,13 @@ impl<'a> Writer<'a> {
         let keys: Vec<Key> = rows.iter().map(|(key, ..)| Key::clone(key)).collect();
         let stored = ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
         for ((_, old, externals), stored) in rows.into_iter().zip(stored) {
-            let Some(stored) = stored else { return Err(violation::already_modified(verb)) };
+            let Some(stored) = stored else { return Err(SqlError::already_modified(verb)) };
             let is_same =
                 |(now, old): (&Datum, &Datum)| now.is_external() || expr::is_identical(now, old);
             if externals_of(&stored)? != *externals
                 || !self.code.decode_all(&stored)?.iter().zip(old).all(is_same)
             {
-                return Err(violation::already_modified(verb));
+                return Err(SqlError::already_modified(verb));
             }
         }
         Ok(())

@@ -27,9 +27,9 @@ use crate::state::transaction::Block;
 use crate::transaction::begin::{self, snapshot_schema};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::cluster_micros;
-use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish};
+use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish, Value};
 use datum::{Datum, TypeContext};
-use executor::large_values::has_externals;
+use executor::large_values::{from_one_chunk, has_externals};
 use executor::point::{PointKey, Source};
 use executor::projection::{passes, project};
 use executor::statement::Outcome;
@@ -70,14 +70,19 @@ impl Session {
         params: &[Datum],
     ) -> Option<Option<Row>> {
         let question = point_question(self, prepared, params)?;
-        let read = match self.txn.kv.clone() {
-            None => self.server.kv.try_get(&question.key, &question.wish)?,
-            Some(kv) if self.txn.holds_read_tables(&question.plan) => kv.try_get(&question.key)?,
-            Some(_) => return None,
-        };
+        let read = try_read(self, &question, &question.key)?;
         let at = read.at;
         let row = point_answer(self, &question, read, params)?;
         self.txn.guards.as_mut().is_none_or(|guards| guards.try_rely(at)).then_some(row)
+    }
+}
+
+#[inline]
+fn try_read(session: &mut Session, question: &Question, key: &Key) -> Option<PointRead> {
+    match session.txn.kv.clone() {
+        None => session.server.kv.try_get(key, &question.wish),
+        Some(kv) if session.txn.holds_read_tables(&question.plan) => kv.try_get(key),
+        Some(_) => None,
     }
 }
 
@@ -182,7 +187,10 @@ fn point_answer(
     let point = plan.point.as_ref()?;
     let code = point.code.get()?;
     let row = match (&read.value, &point.columns, &plan.planned.plan) {
-        (Some(value), Some(columns), _) => Some(pick(code, value, columns, params)?),
+        (Some(value), Some(columns), _) => {
+            let read_chunk = |key: &Key| try_read(session, question, key)?.value;
+            Some(pick(code, value, columns, params, read_chunk)?)
+        }
         (Some(value), None, Plan::Oltp(oltp)) => {
             let types = question.types.clone().unwrap_or_else(|| point_types(session));
             let row = code.decode(value, &oltp.columns).ok().filter(|row| !has_externals(row))?;
@@ -250,17 +258,24 @@ fn compute(
     is_wanted.then(|| project(&plan.project, row, &eval)).transpose().ok()
 }
 
-/// Only what is asked for; `None` if the bytes are not a row, or a value is external.
-fn pick(code: &TableCode, value: &[u8], columns: &[Source], params: &[Datum]) -> Option<Row> {
+/// Only what is asked for; `None` if the bytes are not a row, or a large value is not at hand.
+fn pick(
+    code: &TableCode,
+    value: &[u8],
+    columns: &[Source],
+    params: &[Datum],
+    mut read_chunk: impl FnMut(&Key) -> Option<Value>,
+) -> Option<Row> {
     let view = code.view(value).ok()?;
     let mut row = Vec::with_capacity(columns.len());
     for source in columns {
         row.push(match source {
             Source::Constant(value) => value.clone(),
             Source::Parameter(index) => params.get(*index)?.clone(),
-            Source::Column(ordinal) => {
-                code.column(&view, *ordinal).ok().filter(|value| !value.is_external())?
-            }
+            Source::Column(ordinal) => match code.column(&view, *ordinal).ok()? {
+                Datum::External(value) => from_one_chunk(&value, &mut read_chunk)?,
+                value => value,
+            },
         });
     }
     Some(row)
