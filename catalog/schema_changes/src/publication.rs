@@ -99,6 +99,9 @@ pub fn change_publication(change: &mut CatalogChange, action: &PublicationChange
             return publications.iter().try_for_each(|oid| remove_publication(change, *oid));
         }
     };
+    if changed.omits_unchanged_values {
+        change.require_upgraded("publications without unchanged values")?;
+    }
     check_listings(change, &changed)?;
     namespace::alter_database(change, change.database, |database| {
         database.publications.retain(|own| own.oid != changed.oid);
