@@ -15,3 +15,6 @@ SELECT reloftype::regtype, pg_get_acl('pg_class'::regclass, oid, -6) FROM pg_cla
 SELECT conname, connoinherit FROM pg_constraint WHERE conrelid = 'pairs'::regclass OR contypid = 'present'::regtype ORDER BY 1;
 INSERT INTO plots VALUES ('<(1,1),1>'), ('<(9,9),1>') ON CONFLICT DO NOTHING;
 SELECT below(1, 2);
+SELECT length(body), substr(body, 3999999), md5(body) = md5(repeat('äb', 2000000)) FROM pages;
+SELECT title FROM pages WHERE code > 0;
+SELECT lo_get(oid::lo) = repeat('xyz', 1000)::bytea, lomacl, obj_description(oid, 'pg_largeobject') FROM pg_largeobject_metadata;

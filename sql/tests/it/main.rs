@@ -19,6 +19,7 @@ mod in_process_cluster;
 mod index_checks;
 mod kernels;
 mod large_statements;
+mod large_values;
 mod lenient_syntax;
 mod linear_time;
 mod locks;

@@ -234,12 +234,63 @@ async fn copy_from_stdin_ends_well_or_with_one_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_function_call_protocol_is_named_as_missing() {
+async fn a_function_is_called_by_its_oid() {
     let server = start().await;
-    let mut raw = server.raw().await;
-    let answers = raw.ask(&message(b'F', &[b"\0\0\0\0\0\0\0\0\0\0"])).await;
-    assert_eq!(tags(&answers), "EZ");
-    assert_eq!(answers[0].error().1, "0A000");
+    let (mut raw, client) = (server.raw().await, server.client().await);
+    let oid_of = async |name: &str| -> u32 {
+        let oid = format!("select '{name}'::regprocedure::oid");
+        client.query_one(&oid, &[]).await.unwrap().get(0)
+    };
+    // With one binary argument, and a result in `format`.
+    let call = |oid: u32, argument: u32, format: u8| {
+        let [oid, argument] = [oid, argument].map(u32::to_be_bytes);
+        message(b'F', &[&oid, b"\0\x01\0\x01\0\x01\0\0\0\x04", &argument, &[0, format]])
+    };
+    let (create, get) = (oid_of("lo_create(oid)").await, oid_of("lo_get(oid)").await);
+    let answers = raw.ask(&call(create, 7, 1)).await;
+    assert_eq!(
+        (tags(&answers).as_str(), &answers[0].body[..]),
+        ("VZ", &b"\0\0\0\x04\0\0\0\x07"[..])
+    );
+    client.batch_execute("select lo_put(7, 0, 'a')").await.unwrap();
+    assert_eq!(raw.ask(&call(get, 7, 0)).await[0].body, b"\0\0\0\x04\\x61");
+    let (open, keys) =
+        (oid_of("lo_open(oid, int)").await, oid_of("jsonb_object_keys(jsonb)").await);
+    for (function, sqlstate) in [(create, "23505"), (0, "42883"), (open, "08P01"), (keys, "0A000")]
+    {
+        let answers = raw.ask(&call(function, 7, 1)).await;
+        assert_eq!((tags(&answers).as_str(), &answers[0].error().1[..]), ("EZ", sqlstate));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_values_go_in_and_out_whole() {
+    let server = start().await;
+    let (mut raw, client) = (server.raw().await, server.client().await);
+    let value = Vec::from_iter((0..5_000_003_u32).map(|n| (n % 251) as u8));
+    client.batch_execute("create table t (id int, raw bytea)").await.unwrap();
+    client.execute("insert into t values (1, ''), (2, $1), (3, '')", &[&value]).await.unwrap();
+    for format in ["text", "csv", "binary"] {
+        let out = raw
+            .ask(&query(&format!(
+                "copy (select * from t where id < 4) to stdout (format {format})"
+            )))
+            .await;
+        let data = out.iter().filter(|own| own.tag == b'd').map(|own| &own.body[..]);
+        let data = Vec::from_iter(data).concat();
+        for size in [8191, data.len()] {
+            let parts = data.chunks(size).flat_map(|part| message(b'd', &[part]));
+            let copy = query(&format!(
+                "create temp table u (like t); copy u from stdin (format {format})"
+            ));
+            raw.ask(&[copy, parts.collect(), message(b'c', &[])].concat()).await;
+            let same = raw.ask(&query("select from t join u using (id, raw); drop table u")).await;
+            assert_eq!(tags(&same), "TDDDCCZ", "{format} in parts of {size}");
+        }
+    }
+    let stored: Vec<u8> =
+        client.query_one("select raw from t where id = 2", &[]).await.unwrap().get(0);
+    assert!(stored == value);
 }
 
 /// Its snapshot is shown to nobody, so what counts is what is there when a row arrives.

@@ -146,6 +146,38 @@ fn restored_values_name_the_same_objects() {
 }
 
 #[test]
+fn large_values_and_large_objects_are_restored() {
+    let (source, target, folder) = (node(), node(), Folder::new());
+    let (server, other) = (source.server(), target.server());
+    run(
+        &server,
+        "CREATE ROLE clerk; CREATE ROLE gone; CREATE TABLE page AS SELECT repeat('xy', 3000000) body;
+         SELECT lo_from_bytea(1, repeat('z', 5000)::bytea), lo_create(2); COMMENT ON LARGE OBJECT 1 IS 'one';
+         GRANT SELECT ON LARGE OBJECT 1 TO clerk; ALTER LARGE OBJECT 2 OWNER TO gone",
+    );
+    let all = "SELECT md5(body), md5(lo_get(1)), lomacl, obj_description(1, 'pg_largeobject')
+        FROM page, pg_largeobject_metadata WHERE oid = 1";
+    let owner = "SELECT lomowner::regrole FROM pg_largeobject_metadata WHERE oid = 2";
+    let expected = run(&server, all);
+    folder.back_up(&server);
+
+    run(&other, "SELECT lo_create(9)");
+    assert_fails(&other, &format!("RESTORE CLUSTER FROM '{}'", folder.url), "55000");
+    run(&other, "SELECT lo_unlink(9)");
+    folder.run(&other, "RESTORE CLUSTER FROM $url");
+    assert_eq!((run(&other, all), run(&other, owner)), (expected.clone(), "gone".to_owned()));
+
+    run(&other, "DROP OWNED BY clerk, gone; DROP ROLE clerk, gone; CREATE ROLE clerk");
+    let (_, warnings) =
+        folder.run_with_warnings(&other, "RESTORE DATABASE shanghai FROM $url AS copy");
+    assert_has(&warnings, &["owns the large objects"]);
+    run(&other, "CREATE DATABASE clone TEMPLATE copy");
+    for copy in ["copy", "clone"].map(|name| other.with_database(name)) {
+        assert_eq!((run(&copy, all), run(&copy, owner)), (expected.clone(), "shanghai".to_owned()));
+    }
+}
+
+#[test]
 fn a_restored_table_keeps_its_foreign_keys() {
     let (node, folder) = (node(), Folder::new());
     let server = node.server();
