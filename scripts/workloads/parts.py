@@ -34,6 +34,7 @@ import tpch
 import tpch_cluster
 import tpch_large
 import traffic
+import values
 import ycsb
 from processes import Programs
 from servers import Pair, Server
@@ -110,6 +111,8 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "expiry": expiry.run,
     "sequences": sequences.run,
     "encryption": encryption.run,
+    "values": on_new_servers(values.run_speed),
+    "huge": values.run_cluster,
 }
 ALL = STANDARD | ONLY_IF_NAMED
 
