@@ -1,6 +1,8 @@
+import java.io.ByteArrayInputStream;
 import java.math.BigDecimal;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Blob;
 import java.sql.Connection;
 import java.sql.DatabaseMetaData;
 import java.sql.DriverManager;
@@ -12,7 +14,9 @@ import java.sql.Savepoint;
 import java.sql.Statement;
 import java.sql.Types;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.Random;
 
 /** PostgreSQL's JDBC driver, with the DatabaseMetaData calls of migration tools. The argument is library.sql. */
 public class WithJdbc {
@@ -24,6 +28,7 @@ public class WithJdbc {
             schema.forEach(System.out::println);
             insert(connection);
             query(connection);
+            blob(connection);
         }
     }
 
@@ -123,6 +128,30 @@ public class WithJdbc {
     }
 
     /** Leaves out the sizes of indexes, which depend on how a server stores them. */
+    /** A Blob is a large object. Hibernate's @Lob makes these calls. */
+    static void blob(Connection connection) throws SQLException {
+        byte[] scan = new byte[5_000_000];
+        new Random(1).nextBytes(scan);
+        connection.setAutoCommit(false);
+        try (Statement statement = connection.createStatement();
+            var insert = connection.prepareStatement("INSERT INTO cover VALUES (?)")) {
+            statement.execute("CREATE TEMP TABLE cover (scan oid)");
+            insert.setBlob(1, new ByteArrayInputStream(scan));
+            insert.executeUpdate();
+            connection.commit();
+            ResultSet result = statement.executeQuery("SELECT scan FROM cover");
+            result.next();
+            Blob blob = result.getBlob(1);
+            equal(Arrays.equals(blob.getBytes(1, (int) blob.length()), scan), true);
+            blob.truncate(3);
+            blob.setBytes(2, new byte[] {7, 8, 9});
+            equal(Arrays.toString(blob.getBytes(1, 4)), Arrays.toString(new byte[] {scan[0], 7, 8, 9}));
+            blob.free();
+            equal(rows(statement.executeQuery("SELECT lo_unlink(scan) FROM cover")), List.of("1"));
+            connection.commit();
+        }
+    }
+
     static List<String> rows(ResultSet result) throws SQLException {
         try (result) {
             List<String> rows = new ArrayList<>();

@@ -194,6 +194,7 @@ fn acl_items(oid: u32) -> String {
     format!(
         "SELECT quote_ident(pg_get_userbyid(grantor)), CASE grantee WHEN 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END,
              privilege_type, CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END
-         FROM pg_largeobject_metadata m, aclexplode(m.lomacl) WHERE m.oid = '{oid}' ORDER BY grantor <> lomowner, NOT is_grantable"
+         FROM pg_largeobject_metadata m, aclexplode(m.lomacl) WHERE m.oid = '{oid}'
+         ORDER BY grantor <> lomowner, grantee <> lomowner, NOT is_grantable"
     )
 }

@@ -131,7 +131,7 @@ fn malformed_and_monstrous_sql_is_refused() {
         assert_eq!(psql(&server, "SELECT 1").trim(), "1", "after {name}");
     }
     let file = dir.path().join("row");
-    std::fs::write(&file, "INSERT INTO t SELECT 1, repeat('x', 200000000);\n").unwrap();
+    std::fs::write(&file, "INSERT INTO t SELECT 1, repeat('x', 1100000000);\n").unwrap();
     let (_, errors) = testkit::psql_file(&server, &file, &["-q", "-v", "VERBOSITY=verbose"]);
     assert!(errors.contains("54000"), "{errors}");
     assert_eq!(psql(&server, "SELECT count(*) FROM t").trim(), "0");

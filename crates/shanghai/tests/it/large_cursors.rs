@@ -63,8 +63,8 @@ fn a_loop_that_fetches_and_updates_goes_through() {
                 "" => "CURRENT OF c".to_owned(),
                 _ => format!("id = {id}"),
             };
-            let step =
-                |id| format!("FETCH c; UPDATE t SET v = repeat('x', 60000) WHERE {};", row(id));
+            let text = crate::incompressible(60_000);
+            let step = |id| format!("FETCH c; UPDATE t SET v = {text} WHERE {};", row(id));
             let steps: String = (1..=50).map(step).collect();
             let (rows, errors) = run(&format!(
                 "DECLARE c CURSOR FOR SELECT id FROM t ORDER BY {order} {limit} FOR UPDATE;

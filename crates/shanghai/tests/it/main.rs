@@ -100,6 +100,11 @@ fn node_at(major: testkit::Major) -> NodeProcess {
     node
 }
 
+/// SQL for a text of about so many `bytes`, which stays as large when it is compressed.
+fn incompressible(bytes: usize) -> String {
+    format!("(SELECT string_agg(md5(part::text), '') FROM generate_series(1, {}) part)", bytes / 32)
+}
+
 /// A file of the workspace.
 fn file(path: &str) -> PathBuf {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);

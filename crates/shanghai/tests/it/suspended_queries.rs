@@ -68,6 +68,7 @@ fn an_exception_block_in_a_loop_undoes_no_write_of_the_loops_query() {
          CREATE FUNCTION logged(id int) RETURNS bool LANGUAGE plpgsql
            AS $$ BEGIN INSERT INTO log VALUES (id); RETURN true; END $$",
     );
+    let filler = crate::incompressible(5000);
     for query in ["SELECT id, logged(id) FROM t", "SELECT id FROM t WHERE logged(id) ORDER BY id"] {
         let script = format!(
             "SET transaction_memory = '4MB'; TRUNCATE log;
@@ -75,7 +76,7 @@ fn an_exception_block_in_a_loop_undoes_no_write_of_the_loops_query() {
                FOR r IN {query} LOOP
                  CONTINUE WHEN r.id <> 2;
                  BEGIN
-                   UPDATE t SET filler = repeat('x', 5000);
+                   UPDATE t SET filler = {filler};
                    DELETE FROM t WHERE filler = '';
                    RAISE 'undo';
                  EXCEPTION WHEN raise_exception THEN

@@ -125,7 +125,7 @@ fn a_node_whose_disk_is_filled_gives_up_its_leaderships_until_there_is_room() {
     // Its replica takes no rows either, and has to catch up later.
     nodes[0].wait_for_log("pausing the replicas");
     for _ in 0..4 {
-        run(&server, "INSERT INTO fish VALUES (repeat('x', 500000))");
+        run(&server, &format!("INSERT INTO fish VALUES ({})", crate::incompressible(500_000)));
     }
     assert!(nodes[0].is_running());
 

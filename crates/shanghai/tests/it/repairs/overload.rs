@@ -135,7 +135,7 @@ fn writes_slow_down_behind_compactions_and_wait_for_their_leader() {
     let rate = |node: &NodeProcess| node.metric("shanghai_write_throttle_bytes_per_second");
     eventually("writes are slowed", || nodes.iter().all(|node| rate(node) == 262_144.0));
     // At that rate, the next write is due after 11.4 seconds: later than a call or a commit times out.
-    psql(&server, "INSERT INTO t (body) VALUES (repeat('x', 3000000))");
+    psql(&server, &format!("INSERT INTO t (body) VALUES ({})", crate::incompressible(3_000_000)));
     let insert = "INSERT INTO t (body) VALUES ('small')";
     scope(|scope| {
         for mut session in sessions_on_each(&nodes, 1) {
@@ -159,9 +159,9 @@ fn a_commit_that_is_slowed_down_can_be_cancelled_and_times_out() {
     eventually("writes are slowed", || rate() > 0.0);
     let (mut session, mut other) = (connect(&server), connect(&server));
     let pid = session.query("SELECT pg_backend_pid()").unwrap().remove(0);
-    let (large, small) =
-        ("INSERT INTO t VALUES (repeat('x', 3000000))", "INSERT INTO t VALUES ('x')");
-    assert_eq!(session.query(large).unwrap(), ["INSERT 0 1"]);
+    let large = format!("INSERT INTO t VALUES ({})", crate::incompressible(3_000_000));
+    let small = "INSERT INTO t VALUES ('x')";
+    assert_eq!(session.query(&large).unwrap(), ["INSERT 0 1"]);
     let began = Instant::now();
     other.query("SET statement_timeout = 500").unwrap();
     assert_eq!(other.query(small).unwrap(), [TIMED_OUT]);
