@@ -19,7 +19,7 @@
 //!   calls, projection  expressions on a row, with and without calls of routines
 //!   distribution       whether a plan might run on other nodes
 //!   change_log         the records of published tables
-//!   large_objects      their functions, owners and listings
+//!   large_objects      connects statements to the crate of that name
 //!   row_locks          errors and clean-up of row locks
 //!   partitions         the partitions that a statement needs
 //!   access             the rows of a table, by keys and spans of an index

@@ -11,7 +11,7 @@ use catalog::keys::sequence_key;
 use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use executor::execution::ExecContext;
-use executor::large_objects::{self, LargeObjects};
+use executor::large_objects;
 use executor::{ddl, number_blocks};
 use jobs::{RestoreTask, Run};
 use schema_changes::private::SchemaLocks;
@@ -147,7 +147,7 @@ impl Publication<'_> {
         }
         warnings.extend(restored.identifiers.warning());
         if let Selection::Database { .. } = self.task.selection {
-            let objects = LargeObjects::of(&ctx)?;
+            let objects = large_objects::of_statement(&ctx)?;
             warnings.extend(objects.adopt_roles(&self.snapshot.catalog, self.task.role).await?);
         }
         let violated = session.lending(violated_constraints(&update, &ctx)).await?;

@@ -64,10 +64,11 @@ fn a_loop_that_fetches_and_updates_goes_through() {
                 _ => format!("id = {id}"),
             };
             let text = crate::incompressible(60_000);
-            let step = |id| format!("FETCH c; UPDATE t SET v = {text} WHERE {};", row(id));
+            let step = |id| format!("FETCH c; UPDATE t SET v = :'text' WHERE {};", row(id));
             let steps: String = (1..=50).map(step).collect();
             let (rows, errors) = run(&format!(
-                "DECLARE c CURSOR FOR SELECT id FROM t ORDER BY {order} {limit} FOR UPDATE;
+                "SELECT {text} AS text \\gset
+                 DECLARE c CURSOR FOR SELECT id FROM t ORDER BY {order} {limit} FOR UPDATE;
                  {steps} FETCH c; COMMIT; SELECT count(v) FROM t;"
             ));
             let expected: Vec<String> = (1..=50).chain([50]).map(|id| id.to_string()).collect();

@@ -39,8 +39,8 @@ fn idle_connections_on_all_ports_leave_descriptors_for_the_engine() {
     let files = node.metric("shanghai_storage_sst_bytes");
     // More than a memtable holds.
     for _ in 0..15 {
-        let insert = "INSERT INTO t VALUES (1, repeat('x', 2000000))";
-        assert_eq!(client.query(insert).unwrap(), ["INSERT 0 1"]);
+        let insert = format!("INSERT INTO t VALUES (1, {})", crate::incompressible(2_000_000));
+        assert_eq!(client.query(&insert).unwrap(), ["INSERT 0 1"]);
     }
     drop((client, sessions));
     let open = fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap().count();

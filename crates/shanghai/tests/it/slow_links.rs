@@ -40,7 +40,10 @@ fn a_3_mb_row_is_written_and_read_at_any_node_while_small_writes_go_on() {
     std::thread::scope(|scope| {
         let large = scope.spawn(move || {
             for id in [0, 1] {
-                let insert = format!("INSERT INTO large VALUES ({id}, {})", crate::incompressible(3_000_000));
+                let insert = format!(
+                    "INSERT INTO large VALUES ({id}, {})",
+                    crate::incompressible(3_000_000)
+                );
                 assert_eq!(served(&mut large[id], &insert), ["INSERT 0 1"]);
                 let read = format!("SELECT length(upper(body)) FROM large WHERE id = {id}");
                 assert_eq!(served(&mut large[1 - id], &read), ["3000000", "SELECT 1"]);

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 const STALL_NEWS_MS_MAX: u64 = 45_000;
 const POLL_INTERVAL_MS: u64 = 500;
 const ROOM_BYTES: u64 = 300 << 10;
-const FILL: &str = "INSERT INTO filler SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n";
+const FILL: &str =
+    "INSERT INTO filler SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n";
 /// The read makes it send its last part.
 const LARGE_COPY: &str =
     "BEGIN; CREATE TABLE abandoned AS SELECT (SELECT string_agg(md5(n::text), '') FROM generate_series(1, 94) n) FROM generate_series(1, 30);

@@ -10,7 +10,6 @@ use crate::table_code::TableCodes;
 use crate::vector_queue::Backlog;
 use async_trait::async_trait;
 use catalog::{Catalog, Oid, Rights, TableDescriptor, VirtualTable};
-use core_domain::TableId;
 use core_domain::{Feature, KvStore, KvTransaction, NodeId};
 use datum::Datum;
 use expr::{BoundRoutine, SessionFacts};
@@ -20,8 +19,6 @@ use settings::{Delegate, Effective, Restriction, Settings};
 use sql_base::Row;
 use sql_base::limits::{Deadline, Limits};
 use sql_error::{Notice, SqlResult};
-use std::collections::HashMap;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use system_tables::{RangeInfo, Sought, VirtualContext};
@@ -38,8 +35,7 @@ pub struct Shared {
     pub vector_backlog: Arc<Backlog>,
     /// Tells apart the large values that one transaction stores.
     pub(crate) stored_values: AtomicU32,
-    /// What is left of this node's block of OIDs, by the storage of a database's large objects.
-    pub(crate) large_object_oids: Mutex<HashMap<TableId, Range<Oid>>>,
+    pub(crate) large_object_oids: large_objects::OidBlocks,
 }
 
 datum::thread_safe!(Shared);
@@ -59,7 +55,7 @@ impl Shared {
             vector_cache: Arc::new(vector_tree::Cache::new(0)),
             vector_backlog: Arc::default(),
             stored_values: AtomicU32::new(0),
-            large_object_oids: Mutex::default(),
+            large_object_oids: large_objects::OidBlocks::default(),
             kv,
         }
     }

@@ -1,6 +1,5 @@
 //! The rows that large objects have in system catalogs. They are read a page at a time, as those of a table are.
 
-use super::Scan;
 use crate::execution::ExecContext;
 use catalog::acl::PUBLIC;
 use catalog::builtin::{BOOTSTRAP_ROLE, class, roles};
@@ -8,6 +7,7 @@ use catalog::large_objects::{Metadata, Part, Storage, address};
 use catalog::{Oid, VirtualTable};
 use core_domain::{Feature, Key, Span, Value};
 use datum::Datum;
+use large_objects::Scan;
 use sql_base::Row;
 use sql_error::SqlResult;
 use std::collections::{BTreeSet, VecDeque};

@@ -1,7 +1,7 @@
 //! The signatures of the built-in functions that run statements, look up types or use large objects.
 //!
 //! A kernel can do none of that. So the planner binds their calls as it binds those of users' routines, and the session
-//! runs their bodies, which are in the modules `built_in_routines` and `large_objects` of `executor`.
+//! runs their bodies, which are in `executor::built_in_routines` and in the crate `large_objects`.
 
 use datum::Datum;
 use expr::registry::Registry;

@@ -5,7 +5,7 @@ use super::privileges::parse_privileges;
 use catalog::Privileges;
 use core_domain::WaitPolicy;
 use datum::Datum;
-use executor::large_objects::LargeObjects;
+use executor::large_objects::{LargeObjects, of_database};
 use expr::session_facts::LargeObjectInquiry;
 use sql_error::{SqlError, SqlResult};
 
@@ -15,7 +15,7 @@ impl Facts {
         let database =
             catalog.database(oid).ok_or_else(|| SqlError::no_database(&oid.to_string()))?;
         let wait = WaitPolicy::Wait(self.limits.lock);
-        Ok(LargeObjects { txn: &*self.txn, host: self, catalog, database, wait })
+        Ok(of_database(self, &*self.txn, catalog, database, wait))
     }
 }
 

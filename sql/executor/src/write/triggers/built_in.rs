@@ -2,7 +2,7 @@
 
 use super::Triggers;
 use crate::deferred::Event;
-use crate::large_objects::LargeObjects;
+use crate::large_objects;
 use catalog::TableDescriptor;
 use catalog::trigger::TriggerDescriptor;
 use datum::{Datum, SqlType};
@@ -85,7 +85,7 @@ pub(super) async fn unlink_replaced(
     };
     if let Some(oid) = oid_in(&event.old).filter(|old| Some(*old) != oid_in(&event.new)) {
         let weakened = on.ctx.for_trigger(table, trigger)?;
-        LargeObjects::of(weakened.as_deref().unwrap_or(on.ctx))?.unlink(oid).await?;
+        large_objects::of_statement(weakened.as_deref().unwrap_or(on.ctx))?.unlink(oid).await?;
     }
     Ok(event.new.or(event.old))
 }

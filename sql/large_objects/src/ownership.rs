@@ -1,13 +1,12 @@
 //! The owners, privileges and comments of large objects. Statements on roles scan all objects, since no index has the owners.
 
 use super::{LargeObjects, Scan};
-use crate::execution::ExecContext;
 use catalog::acl::PUBLIC;
 use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::large_objects::{Metadata, Part, Storage, address};
 use catalog::{Catalog, Oid};
-use core_domain::{Feature, LockMode, LockedValue, ReadAt};
-use plan::{DdlPlan, LargeObjectChange};
+use core_domain::{LockMode, LockedValue, ReadAt};
+use plan::LargeObjectChange;
 use schema_changes::grant::grant_on_large_object;
 use schema_changes::role::owned::revoke_all_from;
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -16,60 +15,25 @@ use std::collections::BTreeSet;
 /// DROP ROLE names so many objects.
 const NAMED_MAX: usize = 100;
 
-/// What a DDL statement does to large objects.
-pub(crate) enum Change {
-    Named(Vec<Oid>, LargeObjectChange),
-    Reassign { roles: Vec<Oid>, to: Oid },
-    DropOwned(Vec<Oid>),
-    DropRoles(Vec<Oid>),
-}
-
-impl Change {
-    pub fn of(plan: &DdlPlan, ctx: &ExecContext) -> Option<Self> {
-        match plan {
-            DdlPlan::LargeObjects(oids, change) => Some(Self::Named(oids.clone(), change.clone())),
-            _ if !ctx.host.has_feature(Feature::LargeValues) => None,
-            DdlPlan::ReassignOwned { roles, to } => {
-                Some(Self::Reassign { roles: roles.clone(), to: *to })
-            }
-            DdlPlan::DropOwned { roles, .. } => Some(Self::DropOwned(roles.clone())),
-            DdlPlan::DropRoles { roles, .. } if !roles.is_empty() => {
-                Some(Self::DropRoles(roles.clone()))
-            }
-            _ => None,
-        }
-    }
-
-    /// `ctx` has the catalog from before the statement.
-    pub async fn carry_out(&self, ctx: &ExecContext) -> SqlResult<()> {
-        let objects = LargeObjects::of(ctx)?;
-        match self {
-            Self::Named(oids, change) => {
-                for oid in oids {
-                    objects.change(*oid, change).await?;
-                }
-                Ok(())
-            }
-            Self::Reassign { roles, to } => objects.reassign(roles, *to).await,
-            Self::DropOwned(roles) => objects.drop_owned(roles).await,
-            Self::DropRoles(roles) => objects.refuse_if_used(roles).await,
-        }
-    }
-}
-
 impl LargeObjects<'_> {
-    async fn change(&self, oid: Oid, change: &LargeObjectChange) -> SqlResult<()> {
+    /// Returns a warning, if there is one.
+    ///
+    /// # Errors
+    /// 42704, 42501, and those of the store.
+    pub async fn change(
+        &self,
+        oid: Oid,
+        change: &LargeObjectChange,
+    ) -> SqlResult<Option<SqlError>> {
         let apply = |object: &mut Metadata| match change {
             LargeObjectChange::Owner(owner) => self.give_away(oid, object, *owner).map(|()| None),
             LargeObjectChange::Comment(_) => self.require_owner(oid, object).map(|()| None),
             LargeObjectChange::Grant(grant, wanted) => {
-                grant_on_large_object((oid, object), grant, *wanted, self.rights(), self.catalog)
+                grant_on_large_object((oid, object), grant, *wanted, self.rights, self.catalog)
             }
         };
         let mut object = self.lock_checked(oid, |own| apply(&mut own.clone()).map(drop)).await?;
-        if let Some(warning) = apply(&mut object)? {
-            self.host.notice(SqlError::warning(warning.sqlstate, warning.message));
-        }
+        let warning = apply(&mut object)?.map(|own| SqlError::warning(own.sqlstate, own.message));
         self.keep_roles(object.roles()).await?;
         if let LargeObjectChange::Comment(text) = change {
             let key = self.storage().key(Part::Comment, oid);
@@ -78,7 +42,7 @@ impl LargeObjects<'_> {
                 None => self.txn.delete(key)?,
             }
         }
-        self.store(oid, &object).await
+        self.store(oid, &object).await.map(|()| warning)
     }
 
     /// Makes DROP ROLE of any of `roles` wait for this transaction. Fails with 42704 if one has been dropped since the statement began.
@@ -105,7 +69,7 @@ impl LargeObjects<'_> {
             return Ok(());
         }
         self.require_owner(oid, object)?;
-        if !self.rights().may_become(owner, self.catalog) {
+        if !self.rights.may_become(owner, self.catalog) {
             let message = format!("must be able to SET ROLE \"{}\"", self.catalog.role_name(owner));
             return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
         }
@@ -113,7 +77,11 @@ impl LargeObjects<'_> {
         Ok(())
     }
 
-    async fn reassign(&self, roles: &[Oid], to: Oid) -> SqlResult<()> {
+    /// REASSIGN OWNED.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn reassign(&self, roles: &[Oid], to: Oid) -> SqlResult<()> {
         self.keep_roles([to].into()).await?;
         self.update_all(|object| {
             if roles.contains(&object.owner) {
@@ -124,11 +92,15 @@ impl LargeObjects<'_> {
         .await
     }
 
-    async fn drop_owned(&self, roles: &[Oid]) -> SqlResult<()> {
+    /// DROP OWNED.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn drop_owned(&self, roles: &[Oid]) -> SqlResult<()> {
         self.update_all(|Metadata { owner, acl, .. }| {
             if let Some(acl) = acl.as_mut().filter(|_| !roles.contains(owner)) {
                 for role in roles {
-                    revoke_all_from(acl, *owner, *role, self.rights(), self.catalog)?;
+                    revoke_all_from(acl, *owner, *role, self.rights, self.catalog)?;
                 }
             }
             Ok(!roles.contains(owner))
@@ -188,7 +160,11 @@ impl LargeObjects<'_> {
         Ok(())
     }
 
-    async fn refuse_if_used(&self, roles: &[Oid]) -> SqlResult<()> {
+    /// DROP ROLE.
+    ///
+    /// # Errors
+    /// 2BP01 if an object of any database names one of `roles`.
+    pub async fn refuse_if_used(&self, roles: &[Oid]) -> SqlResult<()> {
         let (mut found, mut lines) = (None, Vec::new());
         for database in self.catalog.databases() {
             let storage = Storage::of(database);

@@ -179,7 +179,9 @@ impl Descriptors {
     }
 
     fn close_if(&mut self, is_meant: impl Fn(&Descriptor) -> bool) {
-        self.slots.iter_mut().for_each(|slot| drop(slot.take_if(|own| is_meant(own))));
+        for slot in &mut self.slots {
+            slot.take_if(|own| is_meant(own));
+        }
         self.first_free = 0;
     }
 }

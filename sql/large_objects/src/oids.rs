@@ -1,24 +1,30 @@
 //! Gives out the OIDs of new large objects, from blocks that a node reserves in a transaction of its own.
 
-use crate::execution::Shared;
 use catalog::large_objects::{Part, Storage, address};
 use catalog::{FIRST_NORMAL_OID, Oid};
-use core_domain::{KvReads, KvStore, ReadAt, ScanOptions};
+use core_domain::{KvReads, KvStore, ReadAt, ScanOptions, TableId};
+use parking_lot::Mutex;
 use sql_base::records;
 use sql_error::SqlResult;
+use std::collections::HashMap;
 use std::ops::Range;
 
 const BLOCK: u32 = 256;
 
-/// An object may have it already: a client can choose any OID, and the counter wraps around.
-pub(super) async fn next(shared: &Shared, storage: Storage) -> SqlResult<Oid> {
-    loop {
-        if let Some(oid) = shared.large_object_oids.lock().get_mut(&storage.0).and_then(Range::next)
-        {
-            return Ok(oid);
+/// What is left of this node's block, by the storage of a database's large objects.
+#[derive(Default)]
+pub struct OidBlocks(Mutex<HashMap<TableId, Range<Oid>>>);
+
+impl OidBlocks {
+    /// An object may have it already: a client can choose any OID, and the counter wraps around.
+    pub(super) async fn next(&self, kv: &dyn KvStore, storage: Storage) -> SqlResult<Oid> {
+        loop {
+            if let Some(oid) = self.0.lock().get_mut(&storage.0).and_then(Range::next) {
+                return Ok(oid);
+            }
+            let block = reserve(kv, storage).await?;
+            self.0.lock().insert(storage.0, block);
         }
-        let block = reserve(&*shared.kv, storage).await?;
-        shared.large_object_oids.lock().insert(storage.0, block);
     }
 }
 
