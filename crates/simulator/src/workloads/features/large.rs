@@ -10,11 +10,16 @@ use crate::workloads::{CONSISTENCY_LEVELS, Table, Workload};
 use core_domain::limits::Limit;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
 
 const OBJECT: u32 = 7;
 
-#[derive(Serialize, Deserialize)]
-pub struct Large {}
+#[derive(Default, Serialize, Deserialize)]
+pub struct Large {
+    /// A cluster that starts on the previous release has none until it is upgraded.
+    #[serde(skip)]
+    has_object: Cell<bool>,
+}
 
 #[derive(Serialize, Deserialize)]
 pub enum Operation {
@@ -29,7 +34,7 @@ impl Workload for Large {
     type Operation = Operation;
 
     fn choose(_: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        Some(Self {})
+        Some(Self::default())
     }
 
     fn operation(&self, dice: &mut Dice, number: u64) -> Operation {
@@ -50,7 +55,12 @@ impl Workload for Large {
         let missing =
             format!("NOT EXISTS (SELECT FROM pg_largeobject_metadata WHERE oid = {OBJECT})");
         let create = format!("SELECT lo_from_bytea({OBJECT}, {}) WHERE {missing}", contents("1"));
-        session.run(&create).await.map(drop)
+        match session.run(&create).await {
+            Ok(_) => self.has_object.set(true),
+            Err(error) if error.is_one_of(&["55000", "23505"]) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
@@ -61,6 +71,10 @@ impl Workload for Large {
                 session.set_consistency(level).await?;
                 check(session, &table).await
             }
+            _ if !self.has_object.get() => {
+                session.set_consistency(ConsistencyLevel::Strong).await?;
+                self.start(session).await
+            }
             Operation::WriteObject { number } => write_object(session, number).await,
             Operation::ReadObject => check_object(session).await,
         }
@@ -70,7 +84,7 @@ impl Workload for Large {
         for table in tables_with(session, IS_LARGE) {
             check(session, &table).await?;
         }
-        check_object(session).await
+        if self.has_object.get() { check_object(session).await } else { Ok(()) }
     }
 }
 
