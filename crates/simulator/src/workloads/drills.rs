@@ -17,10 +17,6 @@ const POLL_INTERVAL_MS: u64 = 500;
 const ROOM_BYTES: u64 = 300 << 10;
 const FILL: &str =
     "INSERT INTO filler SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n";
-/// The read makes it send its last part.
-const LARGE_COPY: &str =
-    "BEGIN; CREATE TABLE abandoned AS SELECT (SELECT string_agg(md5(n::text), '') FROM generate_series(1, 94) n) FROM generate_series(1, 30);
-    SELECT count(*) FROM abandoned";
 const FILL_ATTEMPTS_MAX: u32 = 1000;
 const FILL_PAUSE_MS: u64 = 50;
 /// For the parts of a large transaction to reach the disks.
@@ -61,12 +57,20 @@ pub async fn abandon_copy(session: &mut Session) -> Result<()> {
     let (world, nth) = (session.world, session.world.draw() as usize);
     session.use_patiently(nth).await?;
     session.run("SET transaction_memory = '64kB'").await?;
-    session.run(LARGE_COPY).await?;
+    session.run(&large_copy()).await?;
     sleep_ms(WRITE_AHEAD_MS).await;
     let _fault = Cause::Fault.begin();
     world.machine(nth).kill(world.draw());
     eventually("recovery", async || inspect::replicas_are_complete(world)).await;
     Ok(())
+}
+
+/// Its rows have 3 kB in short columns: under shrunk limits, long values would make hundreds of parts. The read makes it send its last part.
+fn large_copy() -> String {
+    let columns = Vec::from_iter((0..190).map(|at| format!("md5(n::text)::uuid c{at}"))).join(", ");
+    format!(
+        "BEGIN; CREATE TABLE abandoned AS SELECT {columns} FROM generate_series(1, 30) n; SELECT count(*) FROM abandoned"
+    )
 }
 
 pub async fn fill_disks(session: &mut Session) -> Result<()> {
