@@ -15,8 +15,7 @@ use serde::{Deserialize, Serialize};
 const STALL_NEWS_MS_MAX: u64 = 45_000;
 const POLL_INTERVAL_MS: u64 = 500;
 const ROOM_BYTES: u64 = 300 << 10;
-const FILL: &str =
-    "INSERT INTO filler SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n";
+const FILL_BYTES: usize = 16_000;
 const FILL_ATTEMPTS_MAX: u32 = 1000;
 const FILL_PAUSE_MS: u64 = 50;
 /// For the parts of a large transaction to reach the disks.
@@ -57,7 +56,11 @@ pub async fn abandon_copy(session: &mut Session) -> Result<()> {
     let (world, nth) = (session.world, session.world.draw() as usize);
     session.use_patiently(nth).await?;
     session.run("SET transaction_memory = '64kB'").await?;
-    session.run(&large_copy()).await?;
+    // The read makes it send its last part.
+    let rows = wide_rows(30, 3000);
+    session
+        .run(&format!("BEGIN; CREATE TABLE abandoned AS {rows}; SELECT count(*) FROM abandoned"))
+        .await?;
     sleep_ms(WRITE_AHEAD_MS).await;
     let _fault = Cause::Fault.begin();
     world.machine(nth).kill(world.draw());
@@ -65,16 +68,16 @@ pub async fn abandon_copy(session: &mut Session) -> Result<()> {
     Ok(())
 }
 
-/// Its rows have 3 kB in short columns: under shrunk limits, long values would make hundreds of parts. The read makes it send its last part.
-fn large_copy() -> String {
-    let columns = Vec::from_iter((0..190).map(|at| format!("md5(n::text)::uuid c{at}"))).join(", ");
+/// A query of `count` rows of about so many `bytes`. Their columns are short: under shrunk limits, a long value has hundreds of chunks.
+fn wide_rows(count: usize, bytes: usize) -> String {
+    let columns = Vec::from_iter((0..bytes / 16).map(|at| format!("u c{at}"))).join(", ");
     format!(
-        "BEGIN; CREATE TABLE abandoned AS SELECT {columns} FROM generate_series(1, 30) n; SELECT count(*) FROM abandoned"
+        "SELECT {columns} FROM (SELECT md5(n::text)::uuid u FROM generate_series(1, {count}) n) one"
     )
 }
 
 pub async fn fill_disks(session: &mut Session) -> Result<()> {
-    session.create("CREATE TABLE filler (padding text)").await?;
+    session.create(&format!("CREATE TABLE filler AS {}", wide_rows(0, FILL_BYTES))).await?;
     for table in session.tables.clone().iter() {
         session.run(&table.stray(STRAY_IDS)).await?;
     }
@@ -89,7 +92,7 @@ async fn fill_and_free(session: &mut Session) -> Result<()> {
     // A full node collects garbage at once, and may so get room again.
     for attempt in 0.. {
         require!(attempt < FILL_ATTEMPTS_MAX, "rows are not refused, or health does not say so");
-        match session.run(FILL).await {
+        match session.run(&format!("INSERT INTO filler {}", wide_rows(1, FILL_BYTES))).await {
             Ok(_) => {}
             Err(Error::Sql(report)) if is_for_room(&report) => {
                 if all_report(session.world, |it| has_cause(it, "disk_full")).await.is_ok() {
