@@ -19,6 +19,7 @@ const BATCHES_MAX: i64 = 10_000;
 const ROWS: i64 = 24;
 /// With more, a load deletes the oldest instead.
 const STORED_MAX: usize = 5;
+const CHUNKS_MAX: usize = 8;
 
 #[derive(Serialize, Deserialize)]
 pub struct Batches {
@@ -162,9 +163,12 @@ impl Batches {
         copies: bool,
         revisions: i64,
     ) -> Result<()> {
+        // Shrunk chunks would turn a batch into thousands of keys, and a copy of the database would time out.
+        let chunk_bytes = Limit::ValueChunkBytes.of(self.row_bytes);
+        let row_bytes = self.row_bytes.min(CHUNKS_MAX * chunk_bytes);
         if copies {
             let row = |row: i64| {
-                format!("{}\t0\t{}\n", row * BATCHES_MAX + number, "x".repeat(self.row_bytes))
+                format!("{}\t0\t{}\n", row * BATCHES_MAX + number, "x".repeat(row_bytes))
             };
             session
                 .copy(
@@ -174,7 +178,7 @@ impl Batches {
                 .await?;
         } else {
             let insert = "INSERT INTO batches SELECT n * $1::bigint + $2, 0, repeat('x', $3) FROM generate_series(0, $4::int) n";
-            session.query(insert, &[BATCHES_MAX, number, self.row_bytes as i64, ROWS - 1]).await?;
+            session.query(insert, &[BATCHES_MAX, number, row_bytes as i64, ROWS - 1]).await?;
         }
         for _ in 0..revisions {
             let ids = Vec::from_iter((0..ROWS).map(|row| row * BATCHES_MAX + number));
