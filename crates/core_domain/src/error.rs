@@ -75,8 +75,8 @@ pub enum KvError {
     /// A broken promise in our own code; reported, never hidden.
     #[error("internal error: {0}")]
     Internal(String),
-    /// A lock went with the leader that kept it: somebody else may have had it since.
-    #[error("the lock on {key} was lost in a leader change")]
+    /// A leader has freed the lock, or could not restore it. Another transaction may have had it since.
+    #[error("the lock on {key} was lost: the range's leader did not hear from this node in time")]
     LockLost { key: Key },
     /// A [`CommitCheck`](crate::CommitCheck) has failed. Never sent between nodes.
     #[error("could not serialize access {cause}")]

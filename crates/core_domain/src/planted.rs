@@ -131,6 +131,10 @@ listed_enum! {
         VectorQueueKeysAreShared,
         /// The oracle's counters take back values although later ones have been taken.
         CountersTakeAnyValuesBack,
+        /// A new leader grants locks without raising the lock horizon (rule 27).
+        LockHorizonStays,
+        /// A leader frees the locks of a silent transaction without replicating that (rule 27).
+        LapsesAreNotRecorded,
     }
 }
 

@@ -43,6 +43,12 @@ listed_enum! {
         DistributedDeadlock,
         /// A leader transfer carried locks.
         LocksHandedOver,
+        /// A new leader restored the locks that a coordinator claimed.
+        LocksRestored,
+        /// A node did not answer a new leader's request for its locks.
+        ReclaimRepeated,
+        /// A leader replicated that it takes locks from a transaction.
+        LapseRecorded,
         /// A commit no longer held a lock.
         CommitFoundLockLost,
         /// The same, in a transaction without writes.

@@ -47,6 +47,8 @@ pub enum Feature {
     FencedSplits,
     /// Values outside their rows, and large objects.
     LargeValues,
+    /// Lock horizons, by which a new leader restores row locks.
+    LockRecovery,
 }
 
 impl Feature {
@@ -62,6 +64,7 @@ impl Feature {
             | Self::Counters
             | Self::FencedSplits
             | Self::LargeValues
+            | Self::LockRecovery
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -76,6 +79,7 @@ impl fmt::Display for Feature {
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
             Self::FencedSplits => "splits of one generation",
+            Self::LockRecovery => "locks that outlive their leader",
             Self::Counters => "ordered sequences",
             Self::LargeValues => "large values and large objects",
             Self::PreparedLimit => "limits on prepared transactions",

@@ -8,16 +8,18 @@
 //!
 //! The registry is in memory and sends no request. It tells open transactions when to send their heartbeats.
 
-use core_domain::{Key, Timestamp, TxnId, TxnStatus};
+use core_domain::{Key, RangeId, Timestamp, TxnId, TxnStatus};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use transactions::TXN_EXPIRY;
+use transactions::{Claim, Reclaim, TXN_EXPIRY};
 
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Stands for the other transaction of a conflict when its id is not known.
 pub(crate) const UNKNOWN: TxnId = TxnId(0);
+/// Of one answer to a new leader. Half of what a message may have.
+const CLAIMS_BYTES_MAX: usize = 32 << 20;
 const UNRECORDED_MAX: usize = 10_000;
 const UNRESOLVED_MAX: usize = 10_000;
 
@@ -30,6 +32,9 @@ pub(crate) trait Heartbeat: Send + Sync {
 
     /// Its commit or rollback has begun.
     fn is_ending(&self) -> bool;
+
+    /// Its answer to a new leader, if it has locks there and they fit into `bytes_left`.
+    fn claim(&self, request: &Reclaim, bytes_left: &mut usize) -> Option<Claim>;
 }
 
 #[derive(Default)]
@@ -41,6 +46,8 @@ pub(crate) struct TxnRegistry {
     /// With their primary keys.
     unresolved: Mutex<HashMap<TxnId, Key>>,
     unrecorded: Mutex<BTreeMap<TxnId, TxnStatus>>,
+    /// The stamp of the last request for locks that was answered, for each range.
+    reclaimed: Mutex<HashMap<RangeId, Timestamp>>,
 }
 
 impl TxnRegistry {
@@ -56,6 +63,23 @@ impl TxnRegistry {
 
     pub fn unregister(&self, txn: TxnId) {
         self.open.lock().remove(&txn);
+    }
+
+    /// The locks of this node's transactions, for a new leader. `None` for a late or repeated request: it would restamp locks that
+    /// the leader does not hear of.
+    pub fn claims(&self, request: &Reclaim) -> Option<Vec<Claim>> {
+        {
+            let mut reclaimed = self.reclaimed.lock();
+            let last = reclaimed.entry(request.range).or_default();
+            if request.stamp <= *last {
+                return None;
+            }
+            *last = request.stamp;
+        }
+        // Collected first: dropping a transaction takes the same lock.
+        let open: Vec<_> = self.open.lock().values().filter_map(Weak::upgrade).collect();
+        let mut bytes_left = CLAIMS_BYTES_MAX;
+        Some(open.iter().filter_map(|txn| txn.claim(request, &mut bytes_left)).collect())
     }
 
     pub fn open_count(&self) -> usize {

@@ -18,6 +18,8 @@
 //! oracle_record  the oracle's window and timeline on disk
 //! disk_space     refuses rows when the disk is nearly full
 //! hints          provisional writes on this node's disk
+//! reclaim        what a new leader asks the coordinators about their locks
+//! lock_horizon   the record of which locks it may restore
 //! group          what evaluation needs of a replica
 //! request        requests, responses and errors, as they are sent
 //! record         status records and intents, as they are stored
@@ -48,12 +50,14 @@ mod evaluator;
 mod group;
 mod hints;
 mod lock;
+mod lock_horizon;
 mod lock_table;
 mod node_state;
 mod oracle;
 mod oracle_record;
 mod propose;
 mod read;
+mod reclaim;
 mod record;
 mod request;
 mod state;
@@ -72,6 +76,7 @@ pub use lock_table::hand_over::{HeldLocks, Holder};
 pub use lock_table::{Acquired, LockTable, TXN_EXPIRY, TXN_QUIET, Ticket, Wake};
 pub use node_state::TimestampSource;
 pub use read::try_read::KeyUse;
+pub use reclaim::{Claim, LockHolders, Reclaim};
 pub use record::{Intents, LockIntent, Outcome, WriteIntent};
 pub use request::{
     AsyncPrewrite, BulkPart, BulkScope, ChangesRequest, ForeignIntent, LockedKey, RangeError,

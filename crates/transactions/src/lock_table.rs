@@ -21,6 +21,7 @@ pub(crate) mod deadlock;
 #[cfg(test)]
 mod golden;
 pub(crate) mod hand_over;
+mod lapses;
 
 use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, LockMode, Span, Timestamp, TxnId};
@@ -467,22 +468,6 @@ impl LockTable {
         };
         let quiet: HashSet<TxnId> = holders.filter(is_quiet).collect();
         quiet.into_iter().collect()
-    }
-
-    /// Releases what belongs to transactions that were not heard of in time; answers those that held
-    /// something.
-    pub fn expire(&mut self, now: Duration) -> Vec<TxnId> {
-        let dead: Vec<TxnId> = self
-            .txns
-            .iter()
-            .filter(|(_, holdings)| holdings.expires <= now)
-            .map(|(txn, _)| *txn)
-            .collect();
-        let held = dead.iter().copied().filter(|txn| !self.txns[txn].keys.is_empty()).collect();
-        let has_advisory = |txn: &TxnId| self.txns[txn].keys.iter().any(Key::is_advisory);
-        self.advisory_lapses += u64::from(dead.iter().any(has_advisory));
-        dead.iter().for_each(|txn| self.release(*txn));
-        held
     }
 
     /// Rises whenever an advisory lock is taken from its holder.

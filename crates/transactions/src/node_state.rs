@@ -4,12 +4,14 @@ use crate::disk_space::DiskSpace;
 use crate::lock_table::{LockTable, TXN_EXPIRY, TXN_QUIET};
 use crate::oracle::Oracle;
 use crate::propose::convoy::{Convoys, PATIENCE};
+use crate::reclaim::LockHolders;
 use crate::state::gates::Gates;
 use crate::state::horizon::Horizon;
 use async_trait::async_trait;
 use core_domain::LockWait;
 use core_domain::{Clock, KvError, KvResult, PushdownDecoder, Timestamp};
 use parking_lot::Mutex;
+use replication::RangeDescriptor;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use storage::Engine;
@@ -41,6 +43,7 @@ pub(crate) struct NodeState {
     pub horizon: Horizon,
     pub disk: Arc<DiskSpace>,
     pub source: OnceLock<Arc<dyn TimestampSource>>,
+    pub holders: OnceLock<Arc<dyn LockHolders>>,
     pub pushdown_decoder: OnceLock<PushdownDecoder>,
     pub lock_wait_seconds: Histogram,
 }
@@ -58,6 +61,7 @@ impl NodeState {
             horizon: Horizon::default(),
             disk: Arc::new(DiskSpace::new(engine.clone())),
             source: OnceLock::new(),
+            holders: OnceLock::new(),
             pushdown_decoder: OnceLock::new(),
             lock_wait_seconds: metrics::latency(
                 "shanghai_lock_wait_duration_seconds",
@@ -72,6 +76,13 @@ impl NodeState {
     pub fn source(&self) -> KvResult<&dyn TimestampSource> {
         let source = self.source.get().map(|source| &**source);
         source.ok_or_else(|| KvError::Internal("no oracle connected".into()))
+    }
+
+    /// Whether a range whose grants have `stamp` must get a lock horizon first. Without other voters, no other leader can follow.
+    pub fn needs_horizon(&self, stamp: Timestamp, descriptor: &RangeDescriptor) -> bool {
+        stamp == Timestamp::ZERO
+            && descriptor.voters().nth(1).is_some()
+            && self.holders.get().is_some_and(|holders| holders.can_reclaim())
     }
 
     /// When a transaction expires whose last request or heartbeat arrives now.

@@ -41,7 +41,7 @@ pub enum RangeRequest {
     Get { keys: Vec<Key>, at: Timestamp },
     /// → `Page`.
     Scan(ScanRequest),
-    /// → `Locked`, in the order of `keys`; `held`: those that it has locked before. `snapshot`: a newer version is a
+    /// → `Locked` or `Stamped`, in the order of `keys`; `held`: those that it has locked before. `snapshot`: a newer version is a
     /// conflict.
     Lock {
         txn: TxnId,
@@ -244,6 +244,11 @@ impl RangeRequest {
         }
     }
 
+    /// Whether it frees locks, which a leader does even before it serves.
+    pub(crate) fn frees_locks(&self) -> bool {
+        matches!(self, Self::Release { .. } | Self::ReleaseKeys { .. } | Self::WeakenKeys { .. })
+    }
+
     /// The floor of a commit whose timestamp a leader picks.
     pub(crate) fn floor_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
@@ -363,6 +368,21 @@ pub enum RangeResponse {
         catalog: Timestamp,
         values: Vec<Run>,
     },
+    /// As `Locked`, from a range that has a lock horizon (rule 27).
+    Stamped {
+        values: Vec<LockedValue>,
+        stamp: Timestamp,
+    },
+}
+
+impl RangeResponse {
+    /// The answer to a `Lock`. `stamp` is zero in a range without a lock horizon.
+    pub(crate) fn locked(values: Vec<LockedValue>, stamp: Timestamp) -> Self {
+        match stamp {
+            Timestamp::ZERO => Self::Locked(values),
+            stamp => Self::Stamped { values, stamp },
+        }
+    }
 }
 
 /// Another transaction's intent that is in the way.

@@ -270,7 +270,11 @@ impl From<KvError> for SqlError {
         }
         // The texts that drivers and people look for; what happened below is their detail.
         let (message, detail) = match &error {
-            KvError::Conflict { .. } | KvError::LockLost { .. } | KvError::Aborted { .. } => (
+            KvError::LockLost { .. } => (
+                "could not serialize access because a row lock was lost".to_owned(),
+                Some(error.to_string()),
+            ),
+            KvError::Conflict { .. } | KvError::Aborted { .. } => (
                 "could not serialize access due to concurrent update".to_owned(),
                 Some(error.to_string()),
             ),

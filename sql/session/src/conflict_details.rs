@@ -34,7 +34,7 @@ pub(crate) fn describe(
         Loss::Deadlock { waiter: TxnId(waiter), holder: TxnId(by) } => {
             format!("is locked by transaction {by}, and transaction {waiter} waits for it")
         }
-        Loss::OfItsLock => "was locked, and the lock was lost in a leader change".to_owned(),
+        Loss::OfItsLock => "was locked, but the leader of its range did not hear from this node in time, and freed the lock".to_owned(),
     };
     let id = lost.key.table();
     let Some(table) = id.and_then(|id| catalog.table_by_storage(id)) else {

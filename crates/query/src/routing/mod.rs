@@ -24,6 +24,7 @@ pub(crate) mod epoch_leases;
 pub(crate) mod injected;
 pub(crate) mod local;
 pub(crate) mod locate;
+mod lock_holders;
 pub(crate) mod moves;
 pub(crate) mod patience;
 pub(crate) mod range_cache;

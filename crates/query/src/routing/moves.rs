@@ -91,7 +91,12 @@ impl RangeSender {
         let held = self.evaluator.hand_over(&group).await?;
         let handing = async {
             let serial = self.evaluator.copy_serial(range);
-            let payload = encode(&Envelope::TakeOverInOrder { range, held, serial });
+            let payload = encode(&match self.can_reclaim()
+                && self.evaluator.is_copy_complete(&*group, &held)
+            {
+                true => Envelope::TakeOverComplete { range, held, serial },
+                false => Envelope::TakeOverInOrder { range, held, serial },
+            });
             let address = self.liveness.where_now(heir).address;
             match self.call(&address, payload, self.tuning.call_timeout).await {
                 Ok(Reply::TakenOver) => match replica.transfer_to(node).await {

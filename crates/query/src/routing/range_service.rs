@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use transactions::{Group, HeldLocks, RangeError, RangeRequest, RangeResponse};
+use transactions::{Claim, Group, HeldLocks, RangeError, RangeRequest, RangeResponse, Reclaim};
 
 /// The name under which nodes serve their ranges to each other.
 pub const RANGE_SERVICE: &str = "range";
@@ -99,6 +99,17 @@ pub(crate) enum Envelope {
         right: RangeId,
         owners: Option<Vec<Key>>,
     },
+    /// As `TakeOverInOrder`, and the copy has all locks of the range. Needs cluster version 9.
+    TakeOverComplete {
+        range: RangeId,
+        held: HeldLocks,
+        serial: u64,
+    },
+    /// From a new leader to `node`. Only a range with a lock horizon sends it, so all nodes know it.
+    Reclaim {
+        node: NodeId,
+        request: Reclaim,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,6 +122,8 @@ pub(crate) enum Reply {
     Relayed(Result<Vec<u8>, Unanswered>),
     Runs(bool),
     LeaseRevoked(NodeId),
+    /// `None`: refused.
+    Claims(Option<Vec<Claim>>),
 }
 
 /// Why the node that a call was relayed to has not answered.
@@ -168,10 +181,16 @@ impl Handler for RangeService {
             Envelope::Relay { address, has_rows, payload, timeout } => {
                 Reply::Relayed(sender.pass_on(&address, has_rows, payload.into(), timeout).await)
             }
-            Envelope::TakeOver { range, held } => sender.take_over(range, held, 0),
+            Envelope::TakeOver { range, held } => sender.take_over(range, held, 0, false),
             Envelope::TakeOverInOrder { range, held, serial } => {
-                sender.take_over(range, held, serial)
+                sender.take_over(range, held, serial, false)
             }
+            Envelope::TakeOverComplete { range, held, serial } => {
+                sender.take_over(range, held, serial, true)
+            }
+            // Another node may have its address by now.
+            Envelope::Reclaim { node, .. } if node != sender.node() => Reply::Claims(None),
+            Envelope::Reclaim { request, .. } => Reply::Claims(sender.registry.claims(&request)),
             Envelope::RevokeLease => {
                 *sender.epoch_leases.revoked.lock() = Some(std::time::Instant::now());
                 Reply::LeaseRevoked(sender.node())
@@ -188,10 +207,10 @@ impl RangeSender {
         Envelope::ExecuteInEpoch { range, from, request, epoch }
     }
 
-    fn take_over(&self, range: RangeId, held: HeldLocks, serial: u64) -> Reply {
+    fn take_over(&self, range: RangeId, held: HeldLocks, serial: u64, is_complete: bool) -> Reply {
         // The keys of a frozen range may be its left neighbor's by now.
         if let Some(replica) = self.store.group(range).filter(|own| !own.is_frozen()) {
-            self.evaluator.take_over(&replica.descriptor(), held, serial);
+            self.evaluator.take_over(&replica.descriptor(), held, serial, is_complete);
         }
         Reply::TakenOver
     }

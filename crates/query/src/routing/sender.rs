@@ -12,6 +12,7 @@
 use crate::registry::TxnRegistry;
 use crate::routing::directory::{self, DIRECTORY_SERVICE, Directory, DirectoryService};
 use crate::routing::epoch_leases::EpochLeases;
+use crate::routing::lock_holders::Coordinators;
 use crate::routing::patience::ATTEMPT_MIN;
 use crate::routing::range_cache::RangeCache;
 use crate::routing::range_service::{
@@ -114,6 +115,7 @@ impl RangeSender {
             tuning: node.tuning.clone(),
             detours: AtomicUsize::new(0),
         });
+        sender.evaluator.reclaim_locks_from(Arc::new(Coordinators(Arc::downgrade(&sender))));
         let service = Arc::new(RangeService(Arc::downgrade(&sender)));
         sender.transport.register(RANGE_SERVICE, service.clone());
         sender.transport.register(ROWS_SERVICE, service);
@@ -505,7 +507,7 @@ impl RangeSender {
     }
 
     /// After `timeout`, `keeps_waiting` is asked with the address that was called, which may be a relay's.
-    async fn call_service(
+    pub(super) async fn call_service(
         &self,
         address: &str,
         service: &'static str,

@@ -99,7 +99,11 @@ impl Transaction {
         // Before it is held: it is freed whatever comes next.
         self.touch(&replica.descriptor(), key);
         self.note_steps(std::slice::from_ref(key), mode);
-        let locked = sender.evaluator().try_lock(&*replica, id, key, (mode, held), acceptable)?;
+        let (locked, stamp) =
+            sender.evaluator().try_lock(&*replica, id, key, (mode, held), acceptable)?;
+        if stamp != Timestamp::ZERO {
+            self.state.lock().grants.note(key, mode, &locked, stamp);
+        }
         self.served(Served { node: sender.node(), ..Served::default() });
         Some(self.note_lock(key, mode, locked))
     }

@@ -8,10 +8,15 @@ use core_domain::{Key, KvResult};
 use futures::future::join_all;
 use replication::RangeDescriptor;
 use std::sync::Arc;
+use transactions::{Claim, Reclaim};
 
 impl Heartbeat for Transaction {
     fn is_ending(&self) -> bool {
         self.state.lock().ended
+    }
+
+    fn claim(&self, request: &Reclaim, bytes_left: &mut usize) -> Option<Claim> {
+        self.claim_grants(request, bytes_left)
     }
 
     fn heartbeat(self: Arc<Self>) {

@@ -11,6 +11,7 @@ use crate::commit::release::{Leftover, Touched};
 use crate::registry::UNKNOWN;
 use crate::routing::sender::surprise;
 use crate::txn::duplicate_locks::LockRequest;
+use crate::txn::grants::Release;
 use crate::txn::state::{Locking, TxnState};
 use crate::txn::transaction::Transaction;
 use core_domain::hash::HashMap;
@@ -20,6 +21,7 @@ use core_domain::{
     WaitPolicy,
 };
 use replication::RangeDescriptor;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 use transactions::{RangeRequest, RangeResponse};
 
@@ -309,21 +311,30 @@ impl Transaction {
         let request = RangeRequest::Lock { txn: self.id(), keys: all, held, mode, wait, snapshot };
         let answer = self.ask_noting(descriptor, request, &sending.is_repeated).await;
         let counts = sending.finish();
-        match answer?.filter(|_| counts) {
-            Some(RangeResponse::Locked(mut values)) => {
-                let (asked, got) = (keys.len() + witnesses.len(), values.len());
-                if got != asked {
-                    let text = format!("rule 3: {got} answers to a request for {asked} locks");
-                    return Err(KvError::Internal(text));
-                }
-                for (witness, locked) in witnesses.iter().zip(values.drain(keys.len()..)) {
-                    self.note_lock(witness, mode, locked)?;
-                }
-                Ok(Some(values))
-            }
-            Some(other) => Err(surprise("a lock", &other)),
-            None => Ok(None),
+        let (mut values, stamp) = match answer?.filter(|_| counts) {
+            Some(RangeResponse::Locked(values)) => (values, Timestamp::ZERO),
+            Some(RangeResponse::Stamped { values, stamp }) => (values, stamp),
+            Some(other) => return Err(surprise("a lock", &other)),
+            None => return Ok(None),
+        };
+        let (asked, got) = (keys.len() + witnesses.len(), values.len());
+        if got != asked {
+            let text = format!("rule 3: {got} answers to a request for {asked} locks");
+            return Err(KvError::Internal(text));
         }
+        if stamp != Timestamp::ZERO {
+            let grants = &mut self.state.lock().grants;
+            if grants.take_overtaken(&keys[0], stamp) {
+                return Ok(None);
+            }
+            for (key, locked) in keys.iter().chain(&witnesses).zip(&values) {
+                grants.note(key, mode, locked, stamp);
+            }
+        }
+        for (witness, locked) in witnesses.iter().zip(values.drain(keys.len()..)) {
+            self.note_lock(witness, mode, locked)?;
+        }
+        Ok(Some(values))
     }
 
     /// Remembers what is about to be locked, if there is a savepoint: a request that fails or is given
@@ -460,7 +471,11 @@ impl Transaction {
             return Ok(());
         }
         let request = |keys| RangeRequest::ReleaseKeys { txn: self.id(), keys };
-        self.ask_each_range(keys, |key| key, request).await
+        self.state.lock().grants.forget(&keys);
+        let release = Release::new(self);
+        self.ask_each_range(keys, |key| key, request, &release.is_repeated).await?;
+        release.finish();
+        Ok(())
     }
 
     /// Holds keys in weaker modes again.
@@ -469,7 +484,11 @@ impl Transaction {
             return Ok(());
         }
         let request = |locks| RangeRequest::WeakenKeys { txn: self.id(), locks };
-        self.ask_each_range(locks, |(key, _)| key, request).await
+        self.state.lock().grants.weaken(&locks);
+        let release = Release::new(self);
+        self.ask_each_range(locks, |(key, _)| key, request, &release.is_repeated).await?;
+        release.finish();
+        Ok(())
     }
 
     /// Reads one key in each range that the commit will need. Those of blind writes may never have been
@@ -486,7 +505,8 @@ impl Transaction {
         let places = self.context.sender.locate_all(keys).await?.into_iter();
         let at = self.context.oracle.draw().await?;
         let request = |keys| RangeRequest::Get { keys, at };
-        self.ask_each_range(places.map(|(_, key)| key).collect(), |key| key, request).await
+        let keys = places.map(|(_, key)| key).collect();
+        self.ask_each_range(keys, |key| key, request, &AtomicBool::new(false)).await
     }
 
     /// Where locks were asked for, by the ranges' keys alone.

@@ -71,7 +71,7 @@ pub(crate) fn check_earlier<S: IntoIterator<Item = Span>>(
 pub(crate) fn memory(transaction: &Transaction) -> u64 {
     let state = transaction.state.lock();
     let entries = (state.buffer.len() + state.locked.len()) as u64;
-    state.buffer.bytes() + ENTRY_BYTES * entries
+    state.buffer.bytes() + ENTRY_BYTES * entries + state.grants.bytes()
 }
 
 /// Keeps the transaction within its memory.
@@ -180,6 +180,7 @@ fn mark_held(transaction: &Transaction, writes: PackedWrites) -> PackedWrites {
 /// Sends everything that is buffered; its locks stand for themselves from then on.
 pub(crate) async fn spill(transaction: &Transaction) -> KvResult<()> {
     deferred_locks::take_deferred_locks(transaction).await?;
+    let mut granted = Vec::new();
     let (mut writes, mode) = {
         let mut state = transaction.state.lock();
         if state.ended {
@@ -197,6 +198,7 @@ pub(crate) async fn spill(transaction: &Transaction) -> KvResult<()> {
             mode = mode.and(held.map_or(mode, |held| held.mode));
             let seen = held.map(|held| held.seen);
             writes.push(WriteRef { key: key.as_slice(), value: value.as_deref(), seen });
+            granted.extend(state.grants.has(&key).then_some(key));
         }
         (writes.finish(), mode)
     };
@@ -204,6 +206,12 @@ pub(crate) async fn spill(transaction: &Transaction) -> KvResult<()> {
     // What is overwritten must have arrived.
     send_open(transaction, &bulk).await?;
     bulk.drain().await?;
+    {
+        let TxnState { grants, locked, .. } = &mut *transaction.state.lock();
+        grants.spill(granted, |key| {
+            locked.contains_key(key) || writes.find(key.as_slice()).is_some()
+        });
+    }
     while let Some(part) = bulk.cut(&mut writes) {
         send_part(transaction, &bulk, part, |floor, sequence, writes| BulkPart {
             txn: transaction.id(),

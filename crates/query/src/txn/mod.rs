@@ -41,6 +41,7 @@ mod confirmed_reads;
 mod deferred_locks;
 mod duplicate_locks;
 pub mod facts;
+mod grants;
 mod guesses;
 mod heartbeat;
 mod held_locks;

@@ -48,12 +48,13 @@ impl Transaction {
         }
     }
 
-    /// Sends each range its share of `items` in one request, all at once.
+    /// Sends each range its share of `items` in one request, all at once. `is_repeated` is set if an attempt got no answer.
     pub(crate) async fn ask_each_range<T: Clone>(
         &self,
         items: Vec<T>,
         key: impl Fn(&T) -> &Key,
         request: impl Fn(Vec<T>) -> RangeRequest,
+        is_repeated: &AtomicBool,
     ) -> KvResult<()> {
         let keys: Vec<&Key> = items.iter().map(key).collect();
         let mut left: Vec<usize> = (0..items.len()).collect();
@@ -62,7 +63,7 @@ impl Transaction {
             let mut requests = Vec::with_capacity(shares.len());
             for (descriptor, here) in &shares {
                 let here = here.iter().map(|at| items[*at].clone()).collect();
-                requests.push(self.ask(descriptor, request(here)));
+                requests.push(self.ask_noting(descriptor, request(here), is_repeated));
             }
             for ((_, here), answer) in shares.iter().zip(join_all(requests).await) {
                 if answer?.is_none() {

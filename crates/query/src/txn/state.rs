@@ -4,6 +4,7 @@ use crate::commit::checks::Checks;
 use crate::commit::release::Touched;
 use crate::txn::confirmed_reads::Confirmations;
 use crate::txn::duplicate_locks::Duplicates;
+use crate::txn::grants::Grants;
 use crate::txn::held_locks::{HeldLock, LockStep};
 use crate::txn::log_entry::LogEntry;
 use crate::txn::parallel_locks::ExpectedLocks;
@@ -37,6 +38,7 @@ pub(crate) struct TxnState {
     pub buffer: WriteBuffer,
     pub log_entry: LogEntry,
     pub locked: HashMap<Key, HeldLock>,
+    pub grants: Grants,
     pub locking: Locking,
     pub expected: Option<Box<ExpectedLocks>>,
     /// What was asked for since there have been savepoints, oldest first.
@@ -99,6 +101,7 @@ impl TxnState {
             pinned: None,
             buffer: WriteBuffer::default(),
             locked: HashMap::default(),
+            grants: Grants::default(),
             lock_steps: Vec::new(),
             lock_calls: 0,
             duplicates: None,

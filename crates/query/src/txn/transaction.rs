@@ -12,6 +12,7 @@
 use crate::commit::bulk::{Bulk, roll_back_bulk};
 use crate::commit::release::{Leftover, release};
 use crate::txn::TxnContext;
+use crate::txn::grants::Grants;
 use crate::txn::state::TxnState;
 use core_domain::{KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus, WaitLimit};
 use parking_lot::Mutex;
@@ -167,6 +168,7 @@ impl Transaction {
         state.ended = true;
         state.buffer.clear();
         state.lock_steps.clear();
+        state.grants = Grants::default();
         (state.held, state.held_id) = (None, None);
         Leftover {
             touched: std::mem::take(&mut state.touched).into_values().collect(),

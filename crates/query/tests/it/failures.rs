@@ -352,6 +352,7 @@ async fn a_change_whose_lock_was_lost_is_not_committed() {
     put(&kv, &[("a", "1")]).await.unwrap();
     let txn = begin(&kv).await;
     add(&txn, "a", 1).await.unwrap();
+    cluster.nodes[&3].evaluator.presume_dead(txn.id()).await;
     cluster.kill(3, 7).await;
     let other = begin(&kv).await;
     add(&other, "a", 0).await.unwrap();

@@ -46,14 +46,19 @@ async fn lose_locks(cluster: &Cluster, range: RangeId) {
     cluster.nodes[&cluster.leader_of(range).await].evaluator.leadership_lost(range);
 }
 
+/// The leader of the left range takes `txn` for dead.
+async fn lapse(cluster: &Cluster, txn: &dyn KvTransaction) {
+    cluster.nodes[&cluster.leader_of(DATA_RANGE).await].evaluator.presume_dead(txn.id()).await;
+}
+
 /// Sends the buffered writes ahead of the commit.
-async fn make_large(txn: &dyn KvTransaction) {
+pub async fn make_large(txn: &dyn KvTransaction) {
     txn.configure(TxnSettings { memory_bytes_max: Some(100), ..TxnSettings::default() });
     txn.spill().await.unwrap();
     assert!(txn.summary().has_spilled);
 }
 
-fn assert_lost<T: std::fmt::Debug>(answer: &KvResult<T>, case: impl std::fmt::Debug) {
+pub fn assert_lost<T: std::fmt::Debug>(answer: &KvResult<T>, case: impl std::fmt::Debug) {
     assert!(matches!(answer, Err(KvError::LockLost { .. })), "{case:?}: {answer:?}");
 }
 
@@ -74,6 +79,10 @@ async fn commit_under_a_lock(cluster: &Cluster, writes: Writes, lock: (&str, Loc
         txn.begin_statement(StatementMode::Write).await.unwrap();
         txn.lock(&[key(lock.0)], lock.1, WAIT).await.unwrap();
         if is_lost {
+            lapse(cluster, &*txn).await;
+        }
+        if cluster.nodes.len() > 1 {
+            // The leader must restore exactly the locks that were still held.
             lose_locks(cluster, DATA_RANGE).await;
         }
         let name = |n| format!("{prefix}{}/{n}", txn.id());
@@ -253,7 +262,7 @@ async fn a_late_duplicate_of_a_request_does_not_restore_a_lost_lock() {
             txn.commit().await.unwrap();
             continue;
         }
-        lose_locks(&cluster, DATA_RANGE).await;
+        lapse(&cluster, &*txn).await;
         let (held, keys) = (Vec::new(), keys.clone());
         let duplicate =
             RangeRequest::Lock { txn: txn.id(), keys, held, mode, wait: WAIT, snapshot: None };

@@ -21,6 +21,7 @@ mod pacing;
 mod planted;
 mod prepared;
 mod quiescence;
+mod restored_locks;
 mod round_trips;
 mod serializable;
 mod splits;

@@ -210,7 +210,7 @@ async fn apply_that_ignores_the_generation_loses_an_append() {
     .await;
 }
 
-/// The locks are lost with their leader; somebody else writes; then their owner commits.
+/// The locks lapse and their leader fails. Another transaction writes, and then their owner commits.
 async fn lose_locks(bug: Option<PlantedBug>, lists: &[u64]) -> History {
     plant_if(bug);
     let cluster = Cluster::start(&[1, 2, 3]).await;
@@ -226,7 +226,7 @@ async fn lose_locks(bug: Option<PlantedBug>, lists: &[u64]) -> History {
     for number in lists {
         held.push((*number, lock(&txn, *number).await));
     }
-    // The leader is gone, and no word of its locks: a transfer would hand them over.
+    cluster.nodes[&1].evaluator.presume_dead(txn.id()).await;
     cluster.net_cut(1);
     for number in lists {
         append_once_insisting(&*kv, *number, &recorder).await;

@@ -105,7 +105,10 @@ impl Model {
     fn on_grants(&mut self, answer: &Answer<'_>) -> Checked {
         let received = answer.received;
         match (answer.request.innermost(), answer.response) {
-            (&Request::Lock { txn, ref keys, mode, snapshot, .. }, Response::Locked(values)) => {
+            (
+                &Request::Lock { txn, ref keys, mode, snapshot, .. },
+                Response::Locked(values) | Response::Stamped { values, .. },
+            ) => {
                 let grant = Grant { txn, mode, snapshot, received };
                 keys.iter()
                     .zip(values)

@@ -20,9 +20,7 @@ use futures::future::join_all;
 use node::Components;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
-use std::sync::Arc;
 use std::time::Duration;
-use transactions::{Group, RangeRequest};
 
 /// No catalog comes to this id.
 const TABLE: TableId = TableId { group: 1 << 30, number: 1 };
@@ -416,14 +414,7 @@ impl Step {
 
 async fn expire_locks(node: &Components, txn: TxnId, after_ms: u64) {
     sleep_ms(after_ms).await;
-    for replica in node.store.groups_over(&Span::prefix(Key::table_prefix(TABLE))).0 {
-        // A follower refuses.
-        drop(
-            node.evaluator
-                .execute(&(replica as Arc<dyn Group>), RangeRequest::Release { txn })
-                .await,
-        );
-    }
+    node.evaluator.presume_dead(txn).await;
 }
 
 fn key(row: u8) -> Key {

@@ -2,13 +2,14 @@
 
 use super::RangeContext;
 use super::checks::keeps_generation;
+use crate::lock_horizon::LockHorizon;
 use crate::propose::flight::Flight;
 use crate::request::RangeError;
 use crate::state::fences::Fences;
 use crate::state::gate::{Admission, StoredState};
 use crate::state::hidden;
 use crate::state::intents::IntentTable;
-use core_domain::Generation;
+use core_domain::{Generation, Timestamp};
 use replication::{Leadership, ReplicationError, SYSTEM_RANGE};
 use std::time::Duration;
 
@@ -46,7 +47,7 @@ impl RangeContext<'_> {
         Ok(admission)
     }
 
-    async fn confirm(&self) -> Result<(), RangeError> {
+    pub(super) async fn confirm(&self) -> Result<(), RangeError> {
         let confirmed = self.group.confirm_leadership();
         match tokio::time::timeout(CONFIRM_TIMEOUT, confirmed).await {
             Ok(confirmed) => Ok(confirmed?),
@@ -113,12 +114,21 @@ impl RangeContext<'_> {
         let drawn = if self.group.range() == SYSTEM_RANGE {
             self.start_oracle(term).await?
         } else {
-            // Not above what readers were given elsewhere if it came from an oracle that is none any more.
-            self.node.source()?.draw_confirmed().await?
+            self.allocate_unserved(term).await?
         };
         let descriptor = self.group.descriptor();
         self.refuse_frozen()?;
         let span = descriptor.span.clone();
+        let admission = Admission { term, descriptor: descriptor.clone() };
+        let horizon = LockHorizon::load(self.engine(), &span.start)?;
+        let (has_horizon, mut lock_stamp) = (horizon.stamp() != Timestamp::ZERO, horizon.stamp());
+        let restores = has_horizon && !self.gate.state.lock().has_all_locks(&admission);
+        if restores {
+            match Box::pin(self.restore_locks(&admission, horizon, drawn)).await? {
+                Some(stamp) => lock_stamp = stamp,
+                None => return Ok(()),
+            }
+        }
         let intents = IntentTable::load(self.engine(), &span)?;
         let hidden = hidden::load(self.engine(), &span.start)?;
         let fences = Fences::load(self.engine(), &span.start)?;
@@ -133,7 +143,14 @@ impl RangeContext<'_> {
         if descriptor.generation < state.reshaped_at() || halved != state.reshaped_at() {
             return Ok(());
         }
-        let stored = StoredState { intents, hidden, fences };
+        if restores {
+            state.finish_restoring(term);
+        }
+        // Rule 27: a late copy of a lock table, or an expiry, has changed the locks meanwhile.
+        if has_horizon && !state.has_all_locks(&admission) {
+            return Ok(());
+        }
+        let stored = StoredState { intents, hidden, fences, lock_stamp };
         state.begin_term(term, span, stored, drawn, self.now(), &self.node.locks);
         tracing::debug!(range = %self.gate.range, term, max_ts = %state.max_ts, "serving");
         Ok(())

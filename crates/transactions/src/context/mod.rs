@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! leadership.rs  does this replica lead, before and after the evaluation?
+//! lock_recovery.rs  restores the last leader's locks, and keeps the lock horizon
 //! checks.rs      the checks that need no waiting: admission, latches, the lease
 //! proposal.rs    from an evaluation to an applied log entry
 //! decision.rs    changes the record of a large transaction
@@ -15,6 +16,7 @@
 pub(crate) mod checks;
 pub(crate) mod decision;
 mod leadership;
+mod lock_recovery;
 pub(crate) mod proposal;
 pub(crate) mod sweep;
 mod thresholds;

@@ -119,6 +119,16 @@ impl RangeContext<'_> {
             self.while_led(clock.wait_for_agreement()).await?;
         }
         oracle.begin_term(term)?;
+        self.allocate_unserved(term).await
+    }
+
+    /// A timestamp for a leader that does not serve yet. The system range's leader has started the oracle.
+    pub(super) async fn allocate_unserved(&self, term: u64) -> Result<Timestamp, RangeError> {
+        let (oracle, group) = (&self.node.oracle, &**self.group);
+        if group.range() != replication::SYSTEM_RANGE {
+            // Not above what readers were given elsewhere if it came from a deposed oracle.
+            return Ok(self.node.source()?.draw_confirmed().await?);
+        }
         loop {
             match oracle.draw(term, 1, false) {
                 Drawn::Now { first, .. } => return Ok(first),

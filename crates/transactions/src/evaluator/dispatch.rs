@@ -52,6 +52,10 @@ impl Evaluator {
         if has_no_floor {
             Box::pin(range.raise_floor(&mut request)).await?;
         }
+        if request.frees_locks() && gate.restoring.try_lock().is_err() {
+            // Its coordinator may just have claimed them.
+            drop(Box::pin(gate.restoring.lock()).await);
+        }
         let (reader, locker) = (Reader(&range), Locker(&range));
         let (committer, maintainer) = (Committer(&range), Maintainer(&range));
         // Rare requests are boxed: this future is as large as the largest of them, and its callers move it.
@@ -230,7 +234,7 @@ impl Evaluator {
     }
 
     /// Locks `key` in the first of `modes`, without waiting, if its newest version is `acceptable`. The second is the mode
-    /// in which `txn` holds it already. `None`: send an ordinary request.
+    /// in which `txn` holds it already. Also returns the lock's stamp. `None`: send an ordinary request.
     pub fn try_lock(
         &self,
         group: &dyn Group,
@@ -238,15 +242,15 @@ impl Evaluator {
         key: &Key,
         modes: (LockMode, Option<LockMode>),
         acceptable: impl FnOnce(&LockedValue) -> bool,
-    ) -> Option<LockedValue> {
-        let locked = try_lock(&self.node, group, txn, key, modes, acceptable)?;
+    ) -> Option<(LockedValue, Timestamp)> {
+        let (locked, stamp) = try_lock(&self.node, group, txn, key, modes, acceptable)?;
         self.report_call(group, || {
             let (keys, held, wait) = (vec![key.clone()], Vec::new(), WaitPolicy::NoWait);
             let request =
                 RangeRequest::Lock { txn, keys, held, mode: modes.0, wait, snapshot: None };
             (request, RangeResponse::Locked(vec![locked.clone()]))
         });
-        Some(locked)
+        Some((locked, stamp))
     }
 
     /// Commits `shares`, which are in the order of their ranges, by one log entry. `None`: nothing was done, and the

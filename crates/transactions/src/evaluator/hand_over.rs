@@ -8,8 +8,8 @@
 //! waiters are told to ask there
 //! ```
 //!
-//! Locks are only memory: where any of this fails, transactions that had some are refused at COMMIT. They count in the
-//! term after the old leader's: in a later one somebody else may have led, and granted them to others.
+//! Where any of this fails, the new leader asks the coordinators for their locks (rule 27). A copy counts only in the term after
+//! the old leader's: in a later one another node may have led, and granted its locks to other transactions.
 //!
 //! If the copy gets no answer, the old leader serves on, and the copy goes stale. After Raft's transfer message it never
 //! serves in that term again. So a copy counts only once that message has followed it.
@@ -18,7 +18,7 @@ use super::Evaluator;
 use crate::group::{Group, not_leader};
 use crate::lock_table::hand_over::HeldLocks;
 use crate::request::RangeError;
-use crate::state::gate::Offer;
+use crate::state::gate::{Admission, Contents, Offer};
 use core_domain::RangeId;
 use core_domain::probes::CodeProbe;
 use replication::{Leadership, RangeDescriptor};
@@ -68,6 +68,12 @@ impl Evaluator {
         Ok(HeldLocks { term, holders: if locks_count { held() } else { Vec::new() } })
     }
 
+    /// Whether the copy that [`hand_over`](Self::hand_over) has just made has all locks of the range.
+    pub fn is_copy_complete(&self, group: &dyn Group, held: &HeldLocks) -> bool {
+        let admission = Admission { term: held.term, descriptor: group.descriptor() };
+        held.is_uncut() && self.node.gates.get(group.range()).state.lock().has_all_locks(&admission)
+    }
+
     /// The hand-over failed: if this node still leads, it serves again, with the locks that it has.
     pub fn resume(&self, range: RangeId) {
         self.node.gates.get(range).resume();
@@ -79,13 +85,23 @@ impl Evaluator {
     }
 
     /// At the node that is to lead `descriptor`'s range: takes the locks that come along.
-    pub fn take_over(&self, descriptor: &RangeDescriptor, held: HeldLocks, serial: u64) {
+    pub fn take_over(
+        &self,
+        descriptor: &RangeDescriptor,
+        held: HeldLocks,
+        serial: u64,
+        is_complete: bool,
+    ) {
         let HeldLocks { term, holders } = held;
         let (offer, is_empty) = (Offer { term, serial }, holders.is_empty());
+        // This replica may not have applied a merge yet.
+        let mut keys = holders.iter().flat_map(|holder| &holder.locks);
+        let is_complete = is_complete && keys.all(|(key, _)| descriptor.span.contains(key));
+        let copy = Contents { is_empty, is_complete };
         CodeProbe::LocksHandedOver.reach_if(!is_empty);
         let take = || {
             self.node.locks.lock().take_over(&descriptor.span, holders, self.node.clock.monotonic())
         };
-        self.node.gates.get(descriptor.range).keep_offer(offer, is_empty, &descriptor.span, take);
+        self.node.gates.get(descriptor.range).keep_offer(offer, copy, &descriptor.span, take);
     }
 }

@@ -1,14 +1,16 @@
 //! The lock table, as deadlock detection and the expiry of transactions see it.
 
 use super::Evaluator;
+use crate::lock::lapses::Lapses;
 use crate::lock_table::TXN_EXPIRY;
 use crate::lock_table::deadlock::{Victim, WaitEdge};
 use crate::node_state::NodeState;
+use crate::reclaim::LockHolders;
 use core_domain::LockWait;
 use core_domain::TxnId;
 use core_domain::fail_points::FailPoint;
 use core_domain::probes::CodeProbe;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 impl Evaluator {
@@ -34,23 +36,35 @@ impl Evaluator {
 
     /// Transactions that block others here, and whose heartbeats are overdue.
     pub fn quiet_holders(&self) -> Vec<TxnId> {
-        let mut locks = self.node.locks.lock();
         if FailPoint::HoldersPresumedDead.is_hit() {
-            locks.quiet_holders(Duration::MAX).into_iter().for_each(|txn| locks.release(txn));
+            let holders = self.node.locks.lock().quiet_holders(Duration::MAX);
+            Lapses::free(&self.node, holders, Duration::MAX).map(tokio::spawn);
         }
-        locks.quiet_holders(self.node.quiet_since())
+        self.node.locks.lock().quiet_holders(self.node.quiet_since())
     }
 
     /// Frees the locks of `txn`, which no node runs, unless a heartbeat has arrived meanwhile. Advisory locks are leases,
     /// and stay until they expire.
     pub fn free_orphan(&self, txn: TxnId) {
         let quiet_since = self.node.quiet_since();
-        let mut locks = self.node.locks.lock();
-        if locks.quiet_holders(quiet_since).contains(&txn) {
-            tracing::warn!(%txn, "released the locks of a transaction that no node runs");
+        let is_quiet = self.node.locks.lock().quiet_holders(quiet_since).contains(&txn);
+        if is_quiet {
+            tracing::warn!(%txn, "releasing the locks of a transaction that no node runs");
             CodeProbe::OrphanLock.reach();
-            locks.release(txn);
+            Lapses::free(&self.node, vec![txn], quiet_since).map(tokio::spawn);
         }
+    }
+
+    /// Frees the locks of `txn` as if its heartbeats had stopped. That is safe for any transaction at any time.
+    pub async fn presume_dead(&self, txn: TxnId) {
+        if let Some(rest) = Lapses::free(&self.node, vec![txn], Duration::MAX) {
+            rest.await;
+        }
+    }
+
+    /// Until this is called, a new leader restores no locks.
+    pub fn reclaim_locks_from(&self, holders: Arc<dyn LockHolders>) {
+        self.node.holders.get_or_init(|| holders);
     }
 
     /// How many keys are locked or waited for on this node.
@@ -67,18 +81,24 @@ pub(super) async fn expire_locks(node: Weak<NodeState>) {
         tokio::time::sleep(interval).await;
         let Some(node) = node.upgrade() else { return };
         let now = node.clock.monotonic();
-        let dead = {
+        let expired_by = if FailPoint::LocksExpired.is_hit() { Duration::MAX } else { now };
+        let (expired, dead) = {
             let mut locks = node.locks.lock();
             if let Some(before) = checked.replace(now) {
                 // No heartbeat could arrive while this process was paused.
                 locks.put_off(now.saturating_sub(before).saturating_sub(2 * interval));
             }
-            locks.expire(if FailPoint::LocksExpired.is_hit() { Duration::MAX } else { now })
+            let expired = locks.expired(expired_by);
+            let holds_any = |txn: &TxnId| locks.keys_of(*txn).next().is_some();
+            let dead: Vec<TxnId> = expired.iter().copied().filter(holds_any).collect();
+            (expired, dead)
         };
+        // A range without a majority must not delay the next look at the others.
+        Lapses::free(&node, expired, expired_by).map(tokio::spawn);
         if !dead.is_empty() {
             tracing::warn!(
                 ?dead,
-                "released the locks of transactions whose heartbeats have stopped"
+                "releasing the locks of transactions whose heartbeats have stopped"
             );
         }
     }

@@ -35,18 +35,18 @@ impl Locker<'_> {
         let _asking = (mode == LockMode::Unchanged).then(|| Asking { node: self.node, txn, keys });
         if mode != LockMode::Unchanged || !matches!(wait, WaitPolicy::Wait(_)) {
             let locked = self.lock_all(txn, keys, held_before, mode, wait, snapshot).await;
-            return locked.map(RangeResponse::Locked);
+            return locked.map(|(values, stamp)| RangeResponse::locked(values, stamp));
         }
         let mut values = Vec::with_capacity(keys.len());
         for key in keys.chunks(1) {
-            values.extend(self.lock_all(txn, key, held_before, mode, wait, snapshot).await?);
+            values.extend(self.lock_all(txn, key, held_before, mode, wait, snapshot).await?.0);
             // Who waits for the next one keeps nobody from changing this one.
             self.node.locks.lock().answered(txn, key);
         }
         Ok(RangeResponse::Locked(values))
     }
 
-    /// `held_before` must be in the order of `keys`.
+    /// `held_before` must be in the order of `keys`. Also returns the stamp of the locks.
     pub(super) async fn lock_all(
         &self,
         txn: TxnId,
@@ -55,13 +55,25 @@ impl Locker<'_> {
         mode: LockMode,
         wait: WaitPolicy,
         snapshot: Option<Timestamp>,
-    ) -> Result<Vec<LockedValue>, RangeError> {
+    ) -> Result<(Vec<LockedValue>, Timestamp), RangeError> {
+        // By its first admission. A late duplicate of a request finds locks that `held_before` does not name.
+        let mut had_any = None;
         let mut deadline = self.deadline(wait);
         let mut waited_at = None;
         let mut listed = None;
         'again: loop {
             let admission = self.admit().await?;
             check_keys(&admission.descriptor, keys.iter())?;
+            let stamp = match keys.first().is_some_and(Key::is_advisory) {
+                true => Timestamp::ZERO,
+                false => self.lock_stamp(&admission).await?,
+            };
+            let is_claimable = stamp != Timestamp::ZERO && {
+                let table = self.node.locks.lock();
+                let holds = |key| table.holds(txn, key, LockMode::KeyShare);
+                *had_any.get_or_insert_with(|| keys.iter().any(holds))
+            };
+            let give_back = GiveBack { admission: &admission, txn, is_claimable };
             if let Some(key) = keys.first().filter(|key| key.is_advisory())
                 && !Box::pin(self.await_takeover(&admission, deadline)).await
             {
@@ -105,39 +117,60 @@ impl Locker<'_> {
                 }
             }
             let taken = || keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
+            let mut is_fenced = false;
             let looked = {
                 let mut state = self.gate.state.lock();
                 // The holder that this request queued behind may have been prepared meanwhile.
                 let prepared = state.intents.prepared_among(taken(), mode);
-                if !prepared.is_empty() {
-                    let new = prepared.iter().filter(|key| !held_before.contains(key));
-                    self.node.locks.lock().release_keys(txn, new);
-                    continue;
+                if prepared.is_empty() {
+                    let (concluded, fenced) = (state.concluded(taken()), || is_fenced = true);
+                    Ok(check_lockable(
+                        &mut state,
+                        &admission,
+                        txn,
+                        taken(),
+                        mode,
+                        &concluded,
+                        fenced,
+                    )
+                    .map(|()| (concluded, state.view(None))))
+                } else {
+                    Err(prepared)
                 }
-                let concluded = state.concluded(taken());
-                // It waits at a fence without the rows, because the schema change may need them.
-                let release = || self.node.locks.lock().release_keys(txn, taken());
-                check_lockable(&mut state, &admission, txn, taken(), mode, &concluded, release)
-                    .map(|()| (concluded, state.view(None)))
             };
             let (concluded, view) = match looked {
-                Ok(looked) => looked,
-                Err(obstacle) => {
+                Ok(Ok(looked)) => looked,
+                Ok(Err(obstacle)) => {
+                    if is_fenced {
+                        // It waits at a fence without the rows, because the schema change may need them.
+                        let release = || self.node.locks.lock().release_keys(txn, taken());
+                        self.give_back(give_back, release).await?;
+                    }
                     Box::pin(self.pass(obstacle)).await?;
+                    continue;
+                }
+                Err(prepared) => {
+                    let new = prepared.iter().filter(|key| !held_before.contains(key));
+                    let release = || self.node.locks.lock().release_keys(txn, new);
+                    self.give_back(give_back, release).await?;
                     continue;
                 }
             };
             let wish = (snapshot, wait);
-            let asked = (keys, held_before);
+            let mut written = Vec::new();
+            let asked = (keys, &mut written);
             let locked =
-                self.read_locked(&admission, txn, asked, &mut held, mode, wish, &view, &concluded)?;
+                self.read_locked(&admission, txn, asked, &mut held, mode, wish, &view, &concluded);
             // Whoever hands the range over waits until nobody has these flights.
             drop(concluded);
-            let values = match locked {
+            if !written.is_empty() {
+                // Their writer must not wait for this request on the same keys.
+                let let_go = |at: &usize| self.let_go(txn, &keys[*at], mode, held_before);
+                self.give_back(give_back, || written.iter().for_each(let_go)).await?;
+            }
+            let values = match locked? {
                 Ok(values) => values,
                 Err((at, met)) => {
-                    // Its writer must not wait for this one on the same key.
-                    self.let_go(txn, &keys[at], mode, held_before);
                     if waited_at.replace(at) != Some(at) {
                         deadline = self.deadline(wait);
                     }
@@ -146,9 +179,25 @@ impl Locker<'_> {
                 }
             };
             if self.still(&admission).await? {
-                return Ok(values);
+                return Ok((values, stamp));
             }
         }
+    }
+
+    /// Calls `release`, which frees keys of a request that cannot have them now.
+    async fn give_back(
+        &self,
+        GiveBack { admission, txn, is_claimable }: GiveBack<'_>,
+        release: impl FnOnce() + Send,
+    ) -> Result<(), RangeError> {
+        if !is_claimable {
+            release();
+        } else if !Box::pin(self.record_lapses(admission, &[txn], release)).await? {
+            return Err(RangeError::WrongRange {
+                actual: Some((*self.group.descriptor()).clone()),
+            });
+        }
+        Ok(())
     }
 
     fn is_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
@@ -358,13 +407,14 @@ impl Locker<'_> {
         }
     }
 
-    /// The error inside: what has to be waited for, and on which of the keys it was met.
+    /// The error inside: what has to be waited for, and on which of the keys it was met. `written` gets the positions of the
+    /// keys to give back, because a large transaction has written them.
     #[allow(clippy::too_many_arguments)] // They are those of one request.
     fn read_locked(
         &self,
         admission: &Admission,
         txn: TxnId,
-        (keys, held_before): (&[Key], &[Key]),
+        (keys, written): (&[Key], &mut Vec<usize>),
         held: &mut [bool],
         mode: LockMode,
         (snapshot, wait): (Option<Timestamp>, WaitPolicy),
@@ -392,23 +442,27 @@ impl Locker<'_> {
                 }
                 // Only a request that meets such a transaction ends it, so NOWAIT and SKIP LOCKED must do so too.
                 Some(met) if self.is_abandoned(&self.gate.state.lock(), met.mark.start) => {
+                    written.push(at);
                     return Ok(Err((at, met)));
                 }
                 Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
                     if wait == WaitPolicy::NoWait =>
                 {
-                    self.let_go(txn, key, mode, held_before);
+                    written.push(at);
                     return Err(KvError::LockNotAvailable { key: key.clone() }.into());
                 }
                 Some(Met { stage: Stage::Open | Stage::Prepared { .. }, .. })
                     if wait == WaitPolicy::SkipLocked =>
                 {
-                    self.let_go(txn, key, mode, held_before);
+                    written.push(at);
                     *held = false;
                     values.push(LockedValue::Skipped);
                     continue;
                 }
-                Some(met) => return Ok(Err((at, met))),
+                Some(met) => {
+                    written.push(at);
+                    return Ok(Err((at, met)));
+                }
             }
             let since = |version: &Version| reader.there_since().unwrap_or(version.commit);
             let there_since = newest.as_ref().filter(|found| found.value.is_some()).map(since);
@@ -456,6 +510,15 @@ fn refuse_newer(
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// The request whose keys are given back.
+#[derive(Clone, Copy)]
+struct GiveBack<'a> {
+    admission: &'a Admission,
+    txn: TxnId,
+    /// An earlier request may have been granted one of them, so its coordinator could claim that from the next leader (rule 27).
+    is_claimable: bool,
 }
 
 pub(crate) enum Held {

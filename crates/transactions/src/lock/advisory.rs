@@ -33,7 +33,7 @@ impl Locker<'_> {
         wait: WaitPolicy,
     ) -> Result<RangeResponse, RangeError> {
         loop {
-            let mut values = self.lock_all(txn, keys, held_before, mode, wait, None).await?;
+            let (mut values, _) = self.lock_all(txn, keys, held_before, mode, wait, None).await?;
             if values.iter().all(|value| *value == LockedValue::Skipped) {
                 return Ok(RangeResponse::Locked(values));
             }

@@ -7,6 +7,7 @@
 //! large_writer.rs  waits for a large transaction
 //! prepared.rs      waits for a prepared transaction
 //! held.rs          CheckLocks, and a commit's check that its locks are held (rule 3)
+//! lapses.rs        frees the locks of transactions that seem dead
 //! advisory.rs      Renew: locks that no commit request carries
 //! fence.rs         keeps writers out during a schema change (rule 22)
 //! ```
@@ -16,6 +17,7 @@ mod advisory;
 mod checks;
 mod fence;
 mod held;
+pub(crate) mod lapses;
 pub(crate) mod large_writer;
 mod prepared;
 pub(crate) mod try_lock;

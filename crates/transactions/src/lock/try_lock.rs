@@ -13,7 +13,8 @@ use crate::state::hidden::fates;
 use core_domain::{Key, LockMode, LockedValue, Timestamp, TxnId};
 use storage::mvcc::PointReader;
 
-/// Locks `key`, which `txn` holds in the mode `held` or not at all, if its newest version is `acceptable`.
+/// Locks `key`, which `txn` holds in the mode `held` or not at all, if its newest version is `acceptable`. Also returns
+/// the stamp of the lock.
 pub(crate) fn try_lock(
     node: &NodeState,
     group: &dyn Group,
@@ -21,7 +22,7 @@ pub(crate) fn try_lock(
     key: &Key,
     (mode, held): (LockMode, Option<LockMode>),
     acceptable: impl FnOnce(&LockedValue) -> bool,
-) -> Option<LockedValue> {
+) -> Option<(LockedValue, Timestamp)> {
     if key.is_advisory() || mode == LockMode::Unchanged {
         return None;
     }
@@ -29,8 +30,11 @@ pub(crate) fn try_lock(
     let _span = telemetry::trace::span("lock").with("shanghai.range", group.range().0);
     let gate = node.gates.get(group.range());
     gate.sampler.note_key(key);
-    let view = {
+    let (view, stamp) = {
         let mut state = gate.state.lock();
+        if node.needs_horizon(state.lock_stamp, &admission.descriptor) {
+            return None;
+        }
         let (keys, concluded) = (std::iter::once(key), Concluded::default());
         check_lockable(&mut state, &admission, txn, keys, mode, &concluded, || ()).ok()?;
         let mut locks = node.locks.lock();
@@ -43,7 +47,7 @@ pub(crate) fn try_lock(
             return None;
         }
         state.load.own += 1;
-        state.view(None)
+        (state.view(None), state.lock_stamp)
     };
     let reading = view.reading(Timestamp::MAX);
     let mut reader = PointReader::new(&*node.engine, 1).with(fates(&reading));
@@ -60,7 +64,7 @@ pub(crate) fn try_lock(
         let there_since = there_since.filter(|_| value.is_some()).unwrap_or(committed_at);
         let locked = LockedValue::Locked { value, committed_at, there_since };
         if acceptable(&locked) {
-            return Some(locked);
+            return Some((locked, stamp));
         }
     }
     // If a leader transfer has copied the lock, it stays held until its transaction ends.

@@ -29,6 +29,13 @@ pub struct Holder {
     pub locks: Vec<(Key, LockMode)>,
 }
 
+impl HeldLocks {
+    /// False if [`LockTable::held_in`] may have left locks out.
+    pub(crate) fn is_uncut(&self) -> bool {
+        self.holders.iter().map(|holder| holder.locks.len()).sum::<usize>() < LOCKS_MAX
+    }
+}
+
 impl LockTable {
     /// Whether [`held_in`](Self::held_in) would leave locks out.
     pub fn is_crowded_in(&self, span: &Span) -> bool {
@@ -38,10 +45,13 @@ impl LockTable {
     /// What is held in `span`.
     pub fn held_in(&self, span: &Span, now: Duration) -> Vec<Holder> {
         let mut holders: BTreeMap<TxnId, Vec<(Key, LockMode)>> = BTreeMap::new();
-        let keys = self.keys.iter().filter(|(key, _)| span.contains(key));
+        let is_lasting = |(_, mode): &&(TxnId, LockMode)| *mode != LockMode::Unchanged;
+        let keys = self.keys.iter().filter(|(key, locks)| {
+            span.contains(key) && locks.holders.iter().any(|holder| is_lasting(&holder))
+        });
         for (key, locks) in keys.take(LOCKS_MAX) {
             // What is only held until a request is answered stays behind with it.
-            let stay = locks.holders.iter().filter(|(_, mode)| *mode != LockMode::Unchanged);
+            let stay = locks.holders.iter().filter(is_lasting);
             for (txn, mode) in stay {
                 holders.entry(*txn).or_default().push((key.clone(), *mode));
             }

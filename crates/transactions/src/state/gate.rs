@@ -47,6 +47,10 @@ pub(crate) struct Gate {
     pub transferring: Arc<tokio::sync::Mutex<()>>,
     /// One initialisation at a time.
     pub starting: tokio::sync::Mutex<()>,
+    /// Held while the lock horizon is read, changed and replicated.
+    pub horizon_turn: tokio::sync::Mutex<()>,
+    /// Held from asking for the coordinators' locks until they are installed. A release waits for it.
+    pub restoring: tokio::sync::Mutex<()>,
     /// One removal of rolled-back versions at a time.
     pub sweeping: tokio::sync::Mutex<()>,
 }
@@ -90,10 +94,28 @@ pub(crate) struct GateState {
     copied: u64,
     /// Where this node has locks for the range.
     locked: Option<Span>,
+    completeness: Completeness,
+    /// What grants are stamped with (rule 27). Zero: the range has no lock horizon.
+    pub lock_stamp: Timestamp,
     /// The term in which nothing is evaluated any more: its leader hands over.
     handed_over: u64,
     /// The term in which nothing is evaluated for now: the range rests. Everything here stays as it is.
     shut_in: u64,
+}
+
+/// Whether the lock table has every lock that the range's horizon admits (rule 27).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Completeness {
+    Partial,
+    /// The leader of this term has installed the coordinators' locks, and is replicating the horizon.
+    Restoring(u64),
+    Complete,
+}
+
+impl Completeness {
+    fn of(is_complete: bool) -> Self {
+        if is_complete { Self::Complete } else { Self::Partial }
+    }
 }
 
 /// Names one copy of a leader's locks. Later copies compare greater.
@@ -101,6 +123,13 @@ pub(crate) struct GateState {
 pub(crate) struct Offer {
     pub term: u64,
     pub serial: u64,
+}
+
+/// What a copy of a leader's locks has.
+#[derive(Clone, Copy)]
+pub(crate) struct Contents {
+    pub is_empty: bool,
+    pub is_complete: bool,
 }
 
 /// Under what a request is evaluated.
@@ -134,6 +163,8 @@ impl Gate {
                 offered: None,
                 copied: 0,
                 locked: None,
+                completeness: Completeness::Partial,
+                lock_stamp: Timestamp::ZERO,
                 handed_over: 0,
                 shut_in: 0,
             }),
@@ -142,6 +173,8 @@ impl Gate {
             sampler: Sampler::default(),
             transferring: Arc::default(),
             starting: tokio::sync::Mutex::new(()),
+            horizon_turn: tokio::sync::Mutex::new(()),
+            restoring: tokio::sync::Mutex::new(()),
             sweeping: tokio::sync::Mutex::new(()),
         })
     }
@@ -159,6 +192,7 @@ impl Gate {
         state.flights_of = 0;
         state.is_interrupted = false;
         state.intents = IntentTable::default();
+        state.completeness = Completeness::Partial;
         if let Some(span) = state.locked.take() {
             locks.lock().leave(&span);
         }
@@ -204,7 +238,8 @@ impl Gate {
 
     /// Takes a copy of the leader's locks, unless the message is late: this node leads already, or has a later copy. An
     /// empty copy proves no lock, so it may replace any of its term.
-    pub fn keep_offer(&self, offer: Offer, is_empty: bool, span: &Span, take: impl FnOnce()) {
+    pub fn keep_offer(&self, offer: Offer, copy: Contents, span: &Span, take: impl FnOnce()) {
+        let Contents { is_empty, is_complete } = copy;
         let mut state = self.state.lock();
         let leads = state.term != 0
             || state.shut_in != 0
@@ -215,6 +250,7 @@ impl Gate {
         if !leads && !state.offered.is_some_and(is_outdated) {
             take();
             state.inherited = 0;
+            state.completeness = Completeness::of(is_complete && state.offered <= Some(offer));
             state.offered = state.offered.max(Some(offer));
             state.locked = Some(span.clone());
         }
@@ -238,7 +274,7 @@ impl Gate {
         led_in: Option<u64>,
     ) {
         *self.closed.lock() = left.closed.lock().before(generation);
-        let (kept, max_ts, undrawn) = {
+        let (kept, is_complete, max_ts, undrawn) = {
             let mut left = left.state.lock();
             left.halved = generation;
             left.intents.keep(spans[0]);
@@ -246,13 +282,15 @@ impl Gate {
                 locked.clone_from(spans[0]);
             }
             left.flights.dead.clear();
-            (led_in.is_some_and(|term| left.has_locks_in(term)), left.max_ts, left.undrawn)
+            let kept = led_in.is_some_and(|term| left.has_locks_in(term));
+            (kept, left.is_complete(), left.max_ts, left.undrawn)
         };
         let mut state = self.state.lock();
         state.max_ts = state.max_ts.max(max_ts);
         state.undrawn = state.undrawn.max(undrawn);
         // Should another node be the first to lead it, this one is told (`Replica::lead_first_half`).
         state.inherited = if kept { ANY_TERM } else { 0 };
+        state.completeness = Completeness::of(kept && is_complete);
         state.locked = kept.then(|| spans[1].clone());
     }
 
@@ -278,10 +316,10 @@ impl Gate {
         locks: &Mutex<LockTable>,
     ) {
         CodeProbe::RangesMerged.reach();
-        let (has_locks, max_ts, undrawn) = {
+        let (has_locks, is_complete, max_ts, undrawn) = {
             let mut right = right.state.lock();
             CodeProbe::MergeMetIntent.reach_if(!right.intents.is_empty_in(right_span));
-            (right.locked.take().is_some(), right.max_ts, right.undrawn)
+            (right.locked.take().is_some(), right.is_complete(), right.max_ts, right.undrawn)
         };
         right.lose(locks);
         let mut state = self.state.lock();
@@ -292,6 +330,8 @@ impl Gate {
         if !(leads && has_locks) {
             locks.lock().leave(right_span);
         }
+        state.completeness =
+            Completeness::of(leads && has_locks && is_complete && state.is_complete());
         state.max_ts = state.max_ts.max(max_ts);
         state.undrawn = state.undrawn.max(undrawn);
         state.interrupt(merged.generation);
@@ -304,6 +344,7 @@ pub(crate) struct StoredState {
     pub intents: IntentTable,
     pub hidden: HiddenMap,
     pub fences: Fences,
+    pub lock_stamp: Timestamp,
 }
 
 impl GateState {
@@ -319,7 +360,7 @@ impl GateState {
     ) {
         let previous = self.flights_of;
         assert!(term > 0 && term >= previous, "rule 2: term {term} begins after term {previous}");
-        let StoredState { intents, hidden, fences } = stored;
+        let StoredState { intents, hidden, fences, lock_stamp } = stored;
         if std::mem::take(&mut self.inherited) < term {
             locks.lock().leave(&span);
         }
@@ -337,9 +378,60 @@ impl GateState {
             self.pushes.start_above(drawn);
         }
         self.since = now;
+        (self.completeness, self.lock_stamp) = (Completeness::Complete, lock_stamp);
         self.locked = Some(span);
         self.offered = None;
         self.term = term;
+    }
+
+    /// Whether the term of `admission` may serve with the locks that are here, and need not ask the coordinators.
+    pub fn has_all_locks(&self, admission: &Admission) -> bool {
+        let covers = |locked: &Span| locked.contains_span(&admission.descriptor.span);
+        self.is_complete()
+            && self.has_locks_in(admission.term)
+            && self.locked.as_ref().is_some_and(covers)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.completeness == Completeness::Complete
+    }
+
+    /// Makes room for the coordinators' locks. False if the leader has begun a transfer, or the range has changed.
+    pub fn begin_restoring(&mut self, admission: &Admission, locks: &Mutex<LockTable>) -> bool {
+        let Admission { term, descriptor } = admission;
+        if self.is_handed_over(*term) || descriptor.generation < self.halved {
+            return false;
+        }
+        if self.inherited < *term {
+            locks.lock().leave(&descriptor.span);
+            self.inherited = *term;
+        }
+        self.offered = None;
+        self.locked = Some(descriptor.span.clone());
+        self.completeness = Completeness::Restoring(*term);
+        true
+    }
+
+    /// The horizon for the restored locks is replicated.
+    pub fn finish_restoring(&mut self, term: u64) {
+        if self.completeness == Completeness::Restoring(term) {
+            self.completeness = Completeness::Complete;
+        }
+    }
+
+    /// Where this node has locks for the range.
+    pub fn locked_span(&self) -> Option<&Span> {
+        self.locked.as_ref()
+    }
+
+    /// Whether locks may be taken from their holders now, without a record. If the range is not served, its next term then
+    /// raises the horizon before it grants them again.
+    pub fn allow_unrecorded_lapse(&mut self) -> bool {
+        if self.term == 0 && self.shut_in == 0 {
+            self.completeness = Completeness::Partial;
+            return true;
+        }
+        self.lock_stamp == Timestamp::ZERO
     }
 
     /// Whether the leader has stopped serving in `term` in order to transfer its leadership.

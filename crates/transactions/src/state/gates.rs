@@ -16,11 +16,17 @@ use storage::Engine;
 pub(crate) struct Gates {
     by_range: RwLock<HashMap<RangeId, Arc<Gate>>>,
     closings: ClosingDisk,
+    /// Held while a span of locks passes from one gate to another.
+    reshaping: Mutex<()>,
 }
 
 impl Gates {
     pub fn open(engine: Arc<dyn Engine>) -> Self {
-        Self { by_range: RwLock::default(), closings: ClosingDisk::open(engine) }
+        Self {
+            by_range: RwLock::default(),
+            closings: ClosingDisk::open(engine),
+            reshaping: Mutex::default(),
+        }
     }
 
     /// Creates the range's state on first use.
@@ -34,6 +40,14 @@ impl Gates {
 
     pub fn existing(&self, range: RangeId) -> Option<Arc<Gate>> {
         self.by_range.read().get(&range).cloned()
+    }
+
+    /// Calls `visit` with all gates, in the order of their ranges. No split or merge moves locks between them meanwhile.
+    pub fn with_all<T>(&self, visit: impl FnOnce(&[Arc<Gate>]) -> T) -> T {
+        let _still = self.reshaping.lock();
+        let mut gates: Vec<Arc<Gate>> = self.by_range.read().values().cloned().collect();
+        gates.sort_unstable_by_key(|gate| gate.range);
+        visit(&gates)
     }
 
     /// The local replica of `range` has stopped leading.
@@ -57,6 +71,7 @@ impl Gates {
             tracing::warn!(range = %right.range, %error, "failed to persist closed timestamps");
         }
         let spans = [&left.span, &right.span];
+        let _reshaping = self.reshaping.lock();
         let gate = self.get(right.range);
         gate.inherit(&self.get(left.range), left.generation, spans, led_in);
     }
@@ -78,6 +93,7 @@ impl Gates {
             true => closed_left,
         };
         self.reset_closed(merged.range, index, closed);
+        let _reshaping = self.reshaping.lock();
         left_gate.absorb(&right_gate, merged, &right.span, led_in, locks);
     }
 

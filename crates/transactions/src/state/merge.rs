@@ -3,7 +3,7 @@
 //! | State | After the merge |
 //! |---|---|
 //! | Versions, intents, status records | Stored by key, so they stay. The leader reads the intents again. |
-//! | Records of large transactions, fences | Stored beside a range's first key: moved to the left range's, and combined |
+//! | Records of large transactions, fences, the lock horizon | Stored beside a range's first key: moved to the left range's, and combined |
 //! | Locks | Kept by key on the node that leads both ranges, so they stay |
 //! | `max_ts`, pushes | The leader starts again above a fresh timestamp, as under rule 2 |
 //! | Closed timestamp | The lower of the two, on every replica |
@@ -11,6 +11,7 @@
 
 use super::fences::Fences;
 use super::hidden::{self, Hidden};
+use crate::lock_horizon::LockHorizon;
 use core_domain::{Key, KvResult};
 use replication::EngineOp;
 use storage::{EngineReader, WriteBatch};
@@ -24,6 +25,7 @@ pub(crate) fn merge_records(
     right: &Key,
 ) -> KvResult<()> {
     let mut ops = Fences::merge(reader, left, right)?;
+    ops.extend(LockHorizon::merge(reader, left, right)?);
     let mut of_left = hidden::load(reader, left)?;
     for (txn, record) in hidden::load(reader, right)? {
         ops.push(EngineOp { value: None, ..record.op(right, txn) });

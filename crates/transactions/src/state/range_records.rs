@@ -1,9 +1,10 @@
-//! The records of large transactions and of fences, as a replica needs them when it applies its log.
+//! The records of large transactions, of fences and of the lock horizon, as a replica needs them when it applies its log.
 
 use super::{hidden, merge};
+use crate::lock_horizon;
 use core_domain::{Key, KvResult, Timestamp, TxnId};
 use replication::{EngineOp, RangeRecords};
-use storage::{EngineReader, StorageError, WriteBatch};
+use storage::{Cf, EngineReader, StorageError, WriteBatch};
 
 pub(crate) struct TransactionRecords;
 
@@ -27,6 +28,9 @@ impl RangeRecords for TransactionRecords {
         left: &Key,
         right: &Key,
     ) -> Result<(), StorageError> {
+        if let Some(horizon) = reader.get(Cf::Txn, &lock_horizon::record_key(left))? {
+            batch.put(Cf::Txn, lock_horizon::record_key(right), horizon.to_vec());
+        }
         hidden::copy_records(reader, batch, left, right)
     }
 

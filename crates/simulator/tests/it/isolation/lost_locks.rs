@@ -8,7 +8,7 @@ use std::time::Duration;
 use testkit::session::Session;
 
 #[apply(simulated_cluster!)]
-fn an_exclusion_constraint_holds_when_the_leader_loses_its_locks(site: Site) {
+fn an_exclusion_constraint_holds_when_the_leader_is_lost(site: Site) {
     let mut cluster = Cluster::start(
         site,
         "CREATE TABLE keyed (id int PRIMARY KEY, r int4range, EXCLUDE USING gist (r WITH &&));
@@ -103,6 +103,6 @@ fn a_commit_fails_if_a_pause_has_cost_it_a_row_lock(site: Site) {
 }
 
 #[apply(simulated_cluster!)]
-fn a_commit_fails_if_a_lost_leader_has_cost_it_a_row_lock(site: Site) {
+fn conflicting_row_locks_do_not_both_commit_after_a_lost_leader(site: Site) {
     assert_no_two_holders(site, Fault::LostLeader, &ROW_LOCKS);
 }

@@ -11,6 +11,7 @@
 
 mod advisory_locks;
 mod cluster;
+mod failover;
 mod lost_locks;
 mod matrix;
 mod missed_changes;
