@@ -91,6 +91,8 @@ pub struct LockTable {
     /// The newest ticket when the waits were last reported.
     reported: u64,
     advisory_lapses: u64,
+    /// Counts the calls of [`mark_claimable`](Self::mark_claimable).
+    marks: u64,
 }
 
 #[derive(Default)]
@@ -114,6 +116,8 @@ struct Holdings {
     expires: Duration,
     /// For a holder of advisory locks, the schema epoch in which it asked for the first of `keys`.
     first_epoch: Timestamp,
+    /// The table's count of marks when its coordinator last learned of a lock.
+    marked: u64,
 }
 
 impl KeyLocks {
@@ -343,6 +347,7 @@ impl LockTable {
                 waits: Vec::new(),
                 expires,
                 first_epoch: Timestamp::ZERO,
+                marked: 0,
             });
     }
 

@@ -245,6 +245,8 @@ impl Commit {
                 self.sent.store(true, Ordering::Relaxed);
                 self.give_up(error).await
             }
+            // A copy without an answer could reach a new leader that has restored its locks (rule 27).
+            Err(Failure::No(error @ KvError::Conflict { .. })) => self.give_up(error).await,
             decided => decided,
         }
     }

@@ -91,10 +91,10 @@ impl RangeSender {
         let held = self.evaluator.hand_over(&group).await?;
         let handing = async {
             let serial = self.evaluator.copy_serial(range);
-            let payload = encode(&match self.can_reclaim()
-                && self.evaluator.is_copy_complete(&*group, &held)
-            {
-                true => Envelope::TakeOverComplete { range, held, serial },
+            let generation = descriptor.generation;
+            let is_complete = self.evaluator.is_copy_complete(&*group, &descriptor, &held);
+            let payload = encode(&match is_complete && self.can_reclaim() {
+                true => Envelope::TakeOverComplete { range, generation, held, serial },
                 false => Envelope::TakeOverInOrder { range, held, serial },
             });
             let address = self.liveness.where_now(heir).address;

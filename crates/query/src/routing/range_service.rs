@@ -13,7 +13,7 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
-use core_domain::{Key, NodeId, RangeId, Timestamp, TxnId};
+use core_domain::{Generation, Key, NodeId, RangeId, Timestamp, TxnId};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -94,14 +94,15 @@ pub(crate) enum Envelope {
     /// As `Split` or `SplitWithOwners`, but only under this generation. Needs cluster version 9.
     SplitAtGeneration {
         range: RangeId,
-        generation: core_domain::Generation,
+        generation: Generation,
         at: Key,
         right: RangeId,
         owners: Option<Vec<Key>>,
     },
-    /// As `TakeOverInOrder`, and the copy has all locks of the range. Needs cluster version 9.
+    /// As `TakeOverInOrder`, and the copy has all locks of the range in that generation. Needs cluster version 9.
     TakeOverComplete {
         range: RangeId,
+        generation: Generation,
         held: HeldLocks,
         serial: u64,
     },
@@ -181,12 +182,12 @@ impl Handler for RangeService {
             Envelope::Relay { address, has_rows, payload, timeout } => {
                 Reply::Relayed(sender.pass_on(&address, has_rows, payload.into(), timeout).await)
             }
-            Envelope::TakeOver { range, held } => sender.take_over(range, held, 0, false),
+            Envelope::TakeOver { range, held } => sender.take_over(range, held, 0, None),
             Envelope::TakeOverInOrder { range, held, serial } => {
-                sender.take_over(range, held, serial, false)
+                sender.take_over(range, held, serial, None)
             }
-            Envelope::TakeOverComplete { range, held, serial } => {
-                sender.take_over(range, held, serial, true)
+            Envelope::TakeOverComplete { range, generation, held, serial } => {
+                sender.take_over(range, held, serial, Some(generation))
             }
             // Another node may have its address by now.
             Envelope::Reclaim { node, .. } if node != sender.node() => Reply::Claims(None),
@@ -207,10 +208,16 @@ impl RangeSender {
         Envelope::ExecuteInEpoch { range, from, request, epoch }
     }
 
-    fn take_over(&self, range: RangeId, held: HeldLocks, serial: u64, is_complete: bool) -> Reply {
+    fn take_over(
+        &self,
+        range: RangeId,
+        held: HeldLocks,
+        serial: u64,
+        complete_in: Option<Generation>,
+    ) -> Reply {
         // The keys of a frozen range may be its left neighbor's by now.
         if let Some(replica) = self.store.group(range).filter(|own| !own.is_frozen()) {
-            self.evaluator.take_over(&replica.descriptor(), held, serial, is_complete);
+            self.evaluator.take_over(&replica.descriptor(), held, serial, complete_in);
         }
         Reply::TakenOver
     }

@@ -102,7 +102,11 @@ impl Transaction {
         let (locked, stamp) =
             sender.evaluator().try_lock(&*replica, id, key, (mode, held), acceptable)?;
         if stamp != Timestamp::ZERO {
-            self.state.lock().grants.note(key, mode, &locked, stamp);
+            let grants = &mut self.state.lock().grants;
+            if grants.take_overtaken(std::slice::from_ref(key), stamp) {
+                return None;
+            }
+            grants.note(key, mode, &locked, stamp);
         }
         self.served(Served { node: sender.node(), ..Served::default() });
         Some(self.note_lock(key, mode, locked))

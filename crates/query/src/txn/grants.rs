@@ -38,16 +38,27 @@ impl Grants {
         GRANT_BYTES * self.by_key.len() as u64
     }
 
-    /// Whether an answer with `stamp` comes from a leader whose successor has already collected the locks around `key`.
-    pub fn take_overtaken(&mut self, key: &Key, stamp: Timestamp) -> bool {
-        let before = self.reclaims.len();
-        self.reclaims.retain(|(span, newer)| !(stamp < *newer && span.contains(key)));
-        self.reclaims.len() < before
+    /// Whether an answer with `stamp` comes from a leader whose successor has already collected the locks on `keys`. That leader
+    /// may hold them in a weaker mode, so the answer must not count. The next one does.
+    pub fn take_overtaken(&mut self, keys: &[Key], stamp: Timestamp) -> bool {
+        let before = (self.reclaims.len(), self.by_key.len());
+        self.reclaims.retain(|(span, newer)| stamp >= *newer || !span.contains(&keys[0]));
+        for key in keys {
+            if self.by_key.get(key).is_some_and(|grant| grant.stamp > stamp) {
+                self.by_key.remove(key);
+            }
+        }
+        (self.reclaims.len(), self.by_key.len()) != before
     }
 
     pub fn note(&mut self, key: &Key, mode: LockMode, locked: &LockedValue, stamp: Timestamp) {
         let &LockedValue::Locked { committed_at: seen, .. } = locked else { return };
-        if stamp == Timestamp::ZERO || mode == LockMode::Unchanged || self.has_stray_release {
+        if mode == LockMode::Unchanged {
+            return;
+        }
+        if self.has_stray_release {
+            // An earlier grant would be restored in a weaker mode than the transaction now relies on.
+            self.by_key.remove(key);
             return;
         }
         let grant = self.by_key.entry(key.clone()).or_insert(Grant { mode, stamp, seen });
@@ -134,5 +145,38 @@ impl Transaction {
         };
         let locks = claimed.into_iter().map(restamp).collect();
         Some(Claim { txn, locks, is_ending: state.ended, newest_seen })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROW: LockedValue = LockedValue::Locked {
+        value: None,
+        committed_at: Timestamp::ZERO,
+        there_since: Timestamp::ZERO,
+    };
+
+    fn with_weak_grant(stamp: u64) -> (Grants, [Key; 1]) {
+        let (mut grants, key) = (Grants::default(), Key::from(&b"k"[..]));
+        grants.note(&key, LockMode::NoKeyExclusive, &ROW, Timestamp(stamp));
+        (grants, [key])
+    }
+
+    #[test]
+    fn an_upgrade_that_cannot_be_kept_takes_the_weaker_grant_along() {
+        let (mut grants, [key]) = with_weak_grant(1);
+        grants.has_stray_release = true;
+        grants.note(&key, LockMode::Exclusive, &ROW, Timestamp(1));
+        assert!(!grants.has(&key));
+    }
+
+    #[test]
+    fn the_old_leaders_upgrade_of_a_restamped_lock_is_asked_for_again() {
+        let (mut grants, keys) = with_weak_grant(2);
+        assert!(!grants.take_overtaken(&keys, Timestamp(2)));
+        assert!(grants.take_overtaken(&keys, Timestamp(1)));
+        assert!(!grants.take_overtaken(&keys, Timestamp(1)));
     }
 }

@@ -324,7 +324,7 @@ impl Transaction {
         }
         if stamp != Timestamp::ZERO {
             let grants = &mut self.state.lock().grants;
-            if grants.take_overtaken(&keys[0], stamp) {
+            if grants.take_overtaken(keys, stamp) {
                 return Ok(None);
             }
             for (key, locked) in keys.iter().chain(&witnesses).zip(&values) {

@@ -40,7 +40,7 @@ impl RangeContext<'_> {
         let mut request =
             Reclaim { range: self.gate.range, span: span.clone(), horizon: stored, stamp: drawn };
         let restoring = self.gate.restoring.lock().await;
-        let Some(mut claims) = self.collect_claims(admission.term, &mut request).await? else {
+        let Some(mut claims) = self.collect_claims(admission, &mut request).await? else {
             return Ok(None);
         };
         // Of two claims that conflict, one is from a transaction that has ended at the last leader.
@@ -68,17 +68,20 @@ impl RangeContext<'_> {
         Ok(self.replicate_horizon(admission, &horizon).await?.then_some(request.stamp))
     }
 
-    /// Raises `request.stamp` until every node that was sent it has answered. `None` if `term` has ended.
+    /// Raises `request.stamp` until every node that was sent it has answered. `None` if the term or the range has changed.
     async fn collect_claims(
         &self,
-        term: u64,
+        Admission { term, descriptor }: &Admission,
         request: &mut Reclaim,
     ) -> Result<Option<Vec<Claim>>, RangeError> {
         let Some(holders) = self.node.holders.get() else { return Ok(Some(Vec::new())) };
         let mut nodes = holders.nodes();
         loop {
             self.confirm().await?;
-            if self.group.leadership().term() != Some(term) {
+            // After a split, the stamp could lie above the horizon of the right half's leader.
+            if self.group.leadership().term() != Some(*term)
+                || self.group.descriptor().generation != descriptor.generation
+            {
                 return Ok(None);
             }
             let answers = join_all(nodes.iter().map(|node| holders.claims(*node, request))).await;
@@ -88,7 +91,7 @@ impl RangeContext<'_> {
             CodeProbe::ReclaimRepeated.reach();
             let mut answers = answers.iter();
             nodes.retain(|_| answers.next().is_some_and(Option::is_some));
-            request.stamp = self.allocate_unserved(term).await?;
+            request.stamp = self.allocate_unserved(*term).await?;
         }
     }
 
@@ -126,13 +129,18 @@ impl RangeContext<'_> {
         txns: &[TxnId],
         free: impl FnOnce() + Send,
     ) -> Result<bool, RangeError> {
-        let _turn = self.gate.horizon_turn.lock().await;
         let start = &admission.descriptor.span.start;
+        // Before the turn: the oracle may need that to start.
+        let raised = match LockHorizon::load(self.engine(), start)?.lapsed.len() >= LAPSED_MAX {
+            true => self.node.source()?.draw_confirmed().await?,
+            false => Timestamp::ZERO,
+        };
+        let _turn = self.gate.horizon_turn.lock().await;
         let mut horizon = LockHorizon::load(self.engine(), start)?;
         if horizon.stamp() != Timestamp::ZERO && !is_planted(PlantedBug::LapsesAreNotRecorded) {
             horizon.lapsed.extend(txns);
-            if horizon.lapsed.len() > LAPSED_MAX {
-                horizon = LockHorizon::new(start, self.node.source()?.draw_confirmed().await?);
+            if raised > horizon.stamp() {
+                horizon = LockHorizon::new(start, raised);
             }
             if !self.replicate_horizon(admission, &horizon).await? {
                 return Ok(false);

@@ -19,8 +19,8 @@ use crate::group::{Group, not_leader};
 use crate::lock_table::hand_over::HeldLocks;
 use crate::request::RangeError;
 use crate::state::gate::{Admission, Contents, Offer};
-use core_domain::RangeId;
 use core_domain::probes::CodeProbe;
+use core_domain::{Generation, RangeId};
 use replication::{Leadership, RangeDescriptor};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,10 +68,18 @@ impl Evaluator {
         Ok(HeldLocks { term, holders: if locks_count { held() } else { Vec::new() } })
     }
 
-    /// Whether the copy that [`hand_over`](Self::hand_over) has just made has all locks of the range.
-    pub fn is_copy_complete(&self, group: &dyn Group, held: &HeldLocks) -> bool {
+    /// Whether the copy that [`hand_over`](Self::hand_over) has just made has all locks of the range. `before` is the range's
+    /// descriptor from before that call.
+    pub fn is_copy_complete(
+        &self,
+        group: &dyn Group,
+        before: &RangeDescriptor,
+        held: &HeldLocks,
+    ) -> bool {
         let admission = Admission { term: held.term, descriptor: group.descriptor() };
-        held.is_uncut() && self.node.gates.get(group.range()).state.lock().has_all_locks(&admission)
+        admission.descriptor.generation == before.generation
+            && held.is_uncut()
+            && self.node.gates.get(group.range()).state.lock().has_all_locks(&admission)
     }
 
     /// The hand-over failed: if this node still leads, it serves again, with the locks that it has.
@@ -84,19 +92,18 @@ impl Evaluator {
         self.node.gates.get(range).copy_serial()
     }
 
-    /// At the node that is to lead `descriptor`'s range: takes the locks that come along.
+    /// At the node that is to lead `descriptor`'s range: takes the locks that come along. `complete_in` is the generation
+    /// in which they are all of the range's.
     pub fn take_over(
         &self,
         descriptor: &RangeDescriptor,
         held: HeldLocks,
         serial: u64,
-        is_complete: bool,
+        complete_in: Option<Generation>,
     ) {
         let HeldLocks { term, holders } = held;
         let (offer, is_empty) = (Offer { term, serial }, holders.is_empty());
-        // This replica may not have applied a merge yet.
-        let mut keys = holders.iter().flat_map(|holder| &holder.locks);
-        let is_complete = is_complete && keys.all(|(key, _)| descriptor.span.contains(key));
+        let is_complete = complete_in == Some(descriptor.generation);
         let copy = Contents { is_empty, is_complete };
         CodeProbe::LocksHandedOver.reach_if(!is_empty);
         let take = || {

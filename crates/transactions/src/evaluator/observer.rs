@@ -44,6 +44,8 @@ impl Observer for Evaluator {
     }
 
     fn installing(&self, range: RangeId, index: LogSequenceNumber, grows: bool) {
+        // The snapshot may hide a split, so a copy of a leader's locks would keep a span that is no longer this range's.
+        self.node.gates.lose(range, &self.node.locks);
         match grows {
             true => self.node.gates.reset_closed(range, index, Timestamp::ZERO),
             false => self.node.gates.get(range).closed.lock().reset(index, None),

@@ -2,7 +2,8 @@
 
 use super::Locker;
 use super::checks::check_lockable;
-use crate::lock_table::{Acquired, Standing, Ticket, Wake};
+use super::give_back::{GiveBack, Start, let_go};
+use crate::lock_table::{Acquired, LockTable, Standing, Ticket, Wake};
 use crate::node_state::NodeState;
 use crate::request::{RangeError, RangeResponse, check_keys};
 use crate::state::concluded::Concluded;
@@ -56,8 +57,7 @@ impl Locker<'_> {
         wait: WaitPolicy,
         snapshot: Option<Timestamp>,
     ) -> Result<(Vec<LockedValue>, Timestamp), RangeError> {
-        // By its first admission. A late duplicate of a request finds locks that `held_before` does not name.
-        let mut had_any = None;
+        let mut start = None;
         let mut deadline = self.deadline(wait);
         let mut waited_at = None;
         let mut listed = None;
@@ -68,12 +68,8 @@ impl Locker<'_> {
                 true => Timestamp::ZERO,
                 false => self.lock_stamp(&admission).await?,
             };
-            let is_claimable = stamp != Timestamp::ZERO && {
-                let table = self.node.locks.lock();
-                let holds = |key| table.holds(txn, key, LockMode::KeyShare);
-                *had_any.get_or_insert_with(|| keys.iter().any(holds))
-            };
-            let give_back = GiveBack { admission: &admission, txn, is_claimable };
+            let start = *start.get_or_insert_with(|| Start::of(&self.node.locks.lock(), txn, keys));
+            let give_back = GiveBack { admission: &admission, txn, stamp, start };
             if let Some(key) = keys.first().filter(|key| key.is_advisory())
                 && !Box::pin(self.await_takeover(&admission, deadline)).await
             {
@@ -143,7 +139,7 @@ impl Locker<'_> {
                 Ok(Err(obstacle)) => {
                     if is_fenced {
                         // It waits at a fence without the rows, because the schema change may need them.
-                        let release = || self.node.locks.lock().release_keys(txn, taken());
+                        let release = |table: &mut LockTable| table.release_keys(txn, taken());
                         self.give_back(give_back, release).await?;
                     }
                     Box::pin(self.pass(obstacle)).await?;
@@ -151,7 +147,7 @@ impl Locker<'_> {
                 }
                 Err(prepared) => {
                     let new = prepared.iter().filter(|key| !held_before.contains(key));
-                    let release = || self.node.locks.lock().release_keys(txn, new);
+                    let release = |table: &mut LockTable| table.release_keys(txn, new);
                     self.give_back(give_back, release).await?;
                     continue;
                 }
@@ -165,8 +161,10 @@ impl Locker<'_> {
             drop(concluded);
             if !written.is_empty() {
                 // Their writer must not wait for this request on the same keys.
-                let let_go = |at: &usize| self.let_go(txn, &keys[*at], mode, held_before);
-                self.give_back(give_back, || written.iter().for_each(let_go)).await?;
+                let release = |table: &mut LockTable| {
+                    written.iter().for_each(|at| let_go(table, txn, &keys[*at], mode, held_before));
+                };
+                self.give_back(give_back, release).await?;
             }
             let values = match locked? {
                 Ok(values) => values,
@@ -178,26 +176,11 @@ impl Locker<'_> {
                     continue;
                 }
             };
-            if self.still(&admission).await? {
+            let granted = keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
+            if self.still(&admission).await? && self.mark_granted(give_back, granted, mode) {
                 return Ok((values, stamp));
             }
         }
-    }
-
-    /// Calls `release`, which frees keys of a request that cannot have them now.
-    async fn give_back(
-        &self,
-        GiveBack { admission, txn, is_claimable }: GiveBack<'_>,
-        release: impl FnOnce() + Send,
-    ) -> Result<(), RangeError> {
-        if !is_claimable {
-            release();
-        } else if !Box::pin(self.record_lapses(admission, &[txn], release)).await? {
-            return Err(RangeError::WrongRange {
-                actual: Some((*self.group.descriptor()).clone()),
-            });
-        }
-        Ok(())
     }
 
     fn is_busy(&self, txn: TxnId, key: &Key, mode: LockMode) -> bool {
@@ -287,17 +270,6 @@ impl Locker<'_> {
         self.gate.free(&self.node.locks, |locks| {
             weaker.iter().for_each(|(key, mode)| locks.weaken(txn, key, *mode));
         })
-    }
-
-    /// Gives up what was just taken of a key that a large transaction has written.
-    fn let_go(&self, txn: TxnId, key: &Key, mode: LockMode, held_before: &[Key]) {
-        let mut locks = self.node.locks.lock();
-        match mode {
-            LockMode::Unchanged => locks.answered(txn, std::slice::from_ref(key)),
-            // No other mode can be held beside a writer.
-            _ if held_before.contains(key) => locks.weaken(txn, key, LockMode::KeyShare),
-            _ => locks.release_keys(txn, [key]),
-        }
     }
 
     pub(crate) async fn acquire(
@@ -510,15 +482,6 @@ fn refuse_newer(
         }
         Some(_) | None => Ok(()),
     }
-}
-
-/// The request whose keys are given back.
-#[derive(Clone, Copy)]
-struct GiveBack<'a> {
-    admission: &'a Admission,
-    txn: TxnId,
-    /// An earlier request may have been granted one of them, so its coordinator could claim that from the next leader (rule 27).
-    is_claimable: bool,
 }
 
 pub(crate) enum Held {

@@ -4,6 +4,7 @@
 //! acquire.rs       Lock, Release, ReleaseKeys, WeakenKeys, Heartbeat
 //! try_lock.rs      the synchronous path for one row
 //! checks.rs        the checks that those two share
+//! give_back.rs     frees keys that a request has taken but cannot have yet
 //! large_writer.rs  waits for a large transaction
 //! prepared.rs      waits for a prepared transaction
 //! held.rs          CheckLocks, and a commit's check that its locks are held (rule 3)
@@ -16,6 +17,7 @@ pub(crate) mod acquire;
 mod advisory;
 mod checks;
 mod fence;
+mod give_back;
 mod held;
 pub(crate) mod lapses;
 pub(crate) mod large_writer;

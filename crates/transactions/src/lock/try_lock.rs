@@ -46,6 +46,7 @@ pub(crate) fn try_lock(
         {
             return None;
         }
+        locks.mark_claimable(txn);
         state.load.own += 1;
         (state.view(None), state.lock_stamp)
     };

@@ -68,6 +68,7 @@ impl LockTable {
         self.leave(span);
         for Holder { txn, left, locks } in holders {
             self.touch(txn, now + left);
+            self.mark_claimable(txn);
             for (key, mode) in locks.into_iter().filter(|(key, _)| span.contains(key)) {
                 self.grant(txn, &key, mode);
             }

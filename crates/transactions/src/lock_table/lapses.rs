@@ -34,6 +34,23 @@ impl LockTable {
         holders
     }
 
+    /// The coordinator of `txn` is told of locks, and may claim them from the next leader.
+    pub fn mark_claimable(&mut self, txn: TxnId) {
+        self.marks += 1;
+        if let Some(holdings) = self.txns.get_mut(&txn) {
+            holdings.marked = self.marks;
+        }
+    }
+
+    /// To be passed to [`is_marked_since`](Self::is_marked_since).
+    pub fn marks(&self) -> u64 {
+        self.marks
+    }
+
+    pub fn is_marked_since(&self, txn: TxnId, marks: u64) -> bool {
+        self.txns.get(&txn).is_some_and(|holdings| holdings.marked > marks)
+    }
+
     /// Gives `txn` the `locks` that it had under an earlier leader, or none if another transaction holds one of them.
     pub fn restore(&mut self, txn: TxnId, locks: &[(Key, LockMode)], expires: Duration) -> bool {
         let is_taken = |(key, mode): &(Key, LockMode)| {
@@ -44,6 +61,7 @@ impl LockTable {
         }
         self.touch(txn, expires);
         locks.iter().for_each(|(key, mode)| self.grant(txn, key, *mode));
+        self.mark_claimable(txn);
         true
     }
 }

@@ -210,7 +210,7 @@ async fn what_is_handed_over_is_what_is_held() {
 
     let heir = Leader::new(RANGE);
     heir.group.term.store(held.term + 1, Ordering::SeqCst);
-    heir.evaluator.take_over(&heir.group.descriptor(), held.clone(), 1, true);
+    heir.evaluator.take_over(&heir.group.descriptor(), held.clone(), 1, None);
     heir.evaluator.transfer_received(RANGE, held.term);
     assert!(busy(&heir.ask(try_lock(3, "b")).await));
     assert!(heir.ask(try_lock(3, "a")).await.is_ok());
@@ -219,7 +219,7 @@ async fn what_is_handed_over_is_what_is_held() {
         &heir.group.descriptor(),
         HeldLocks { holders: Vec::new(), ..held },
         1,
-        true,
+        None,
     );
     assert!(busy(&heir.ask(try_lock(4, "b")).await) && busy(&heir.ask(try_lock(4, "a")).await));
     // The one that did not get rid of it goes on with what it had.
@@ -236,7 +236,7 @@ async fn an_heir_that_leads_too_late_forgets_what_it_took_over() {
     let holder = Holder { txn: TxnId(1), left: Duration::from_secs(5), locks };
     heir.group.term.store(6, Ordering::SeqCst);
     let descriptor = heir.group.descriptor();
-    heir.evaluator.take_over(&descriptor, HeldLocks { term: 4, holders: vec![holder] }, 1, true);
+    heir.evaluator.take_over(&descriptor, HeldLocks { term: 4, holders: vec![holder] }, 1, None);
     heir.evaluator.transfer_received(RANGE, 4);
     // Nor do they go along to the next one.
     let group: Arc<dyn Group> = heir.group.clone();
@@ -263,7 +263,7 @@ async fn the_copy_of_a_failed_transfer_proves_no_lock() {
     for is_transferred in [false, true] {
         let heir = Leader::new(RANGE);
         heir.group.term.store(5, Ordering::SeqCst);
-        heir.evaluator.take_over(&heir.group.descriptor(), copy_with(1), 1, true);
+        heir.evaluator.take_over(&heir.group.descriptor(), copy_with(1), 1, None);
         if is_transferred {
             heir.evaluator.transfer_received(RANGE, 4);
         }
@@ -276,10 +276,10 @@ async fn a_late_copy_does_not_replace_a_newer_one() {
     let heir = Leader::new(RANGE);
     heir.group.term.store(5, Ordering::SeqCst);
     let descriptor = heir.group.descriptor();
-    heir.evaluator.take_over(&descriptor, copy_with(2), 2, true);
-    heir.evaluator.take_over(&descriptor, copy_with(1), 1, true);
+    heir.evaluator.take_over(&descriptor, copy_with(2), 2, None);
+    heir.evaluator.take_over(&descriptor, copy_with(1), 1, None);
     heir.evaluator.transfer_received(RANGE, 4);
-    heir.evaluator.take_over(&descriptor, copy_with(1), 1, true);
+    heir.evaluator.take_over(&descriptor, copy_with(1), 1, None);
     assert!(!proves_lock(&heir, 1).await);
     assert!(proves_lock(&heir, 2).await);
 }

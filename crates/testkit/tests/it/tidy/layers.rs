@@ -151,6 +151,8 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "counters",
             "disk_space",
             "hints",
+            "reclaim",
+            "lock_horizon",
             "group",
             "request",
             "record",
