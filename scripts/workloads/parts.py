@@ -13,6 +13,7 @@ import distance
 import encryption
 import events
 import expiry
+import failover
 import feeds
 import large
 import memory
@@ -113,6 +114,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "encryption": encryption.run,
     "values": on_new_servers(values.run_speed),
     "huge": values.run_cluster,
+    "failover": failover.run,
 }
 ALL = STANDARD | ONLY_IF_NAMED
 
