@@ -135,6 +135,10 @@ listed_enum! {
         LockHorizonStays,
         /// A leader frees the locks of a silent transaction without replicating that (rule 27).
         LapsesAreNotRecorded,
+        /// A voter that finds the leader's node unreachable votes before the lease has ended (rule 11).
+        SuspicionOverridesLeases,
+        /// A moved session repeats a transaction whose commit is still undecided (rule 28).
+        ReplaysAbortNothing,
     }
 }
 

@@ -49,6 +49,12 @@ listed_enum! {
         ReclaimRepeated,
         /// A leader replicated that it takes locks from a transaction.
         LapseRecorded,
+        /// A replica campaigned as soon as the short lease of a crashed leader had ended.
+        EarlyElection,
+        /// A session that moved had committed on its last node.
+        MovedSessionHadCommitted,
+        /// A session that moved repeated its open transaction.
+        TransactionReplayed,
         /// A commit no longer held a lock.
         CommitFoundLockLost,
         /// The same, in a transaction without writes.

@@ -49,6 +49,10 @@ pub enum Feature {
     LargeValues,
     /// Lock horizons, by which a new leader restores row locks.
     LockRecovery,
+    /// Appends that name their lease, and early elections.
+    ShortLeases,
+    /// Sessions that move between nodes, and requests that abort a transaction.
+    Proxies,
 }
 
 impl Feature {
@@ -65,6 +69,8 @@ impl Feature {
             | Self::FencedSplits
             | Self::LargeValues
             | Self::LockRecovery
+            | Self::ShortLeases
+            | Self::Proxies
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -80,6 +86,8 @@ impl fmt::Display for Feature {
             Self::ExtendedChangeLogs => "extended change logs",
             Self::FencedSplits => "splits of one generation",
             Self::LockRecovery => "locks that outlive their leader",
+            Self::ShortLeases => "short leases",
+            Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
             Self::LargeValues => "large values and large objects",
             Self::PreparedLimit => "limits on prepared transactions",

@@ -120,6 +120,7 @@ impl Placement {
     /// Starts elections for the ranges of a node that falls silent, from now on. Heartbeats must be running.
     pub fn replace_silent_leaders(&self) {
         tokio::spawn(leaders::succession::watch(Arc::downgrade(&self.node)));
+        tokio::spawn(leaders::crashes::watch(Arc::downgrade(&self.node)));
     }
 
     /// All ranges of the cluster.

@@ -14,6 +14,7 @@
 //! unreachable.
 
 mod append;
+pub mod lease_length;
 pub mod message;
 pub mod pacer;
 mod pipeline;
@@ -26,6 +27,7 @@ use cluster::{Peer, Transport, TransportError};
 use core_domain::version::Feature;
 use core_domain::{NodeId, RangeId, ReplicaId};
 use futures::{Stream, StreamExt};
+use lease_length::LeaseLength;
 use message::{Envelope, Message, Reply};
 use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -64,6 +66,10 @@ const SNAPSHOT_CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Installing rewrites a whole range.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// A refused connection counts for so long.
+const REFUSAL_MEMORY: Duration = Duration::from_millis(200);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+
 /// How to reach the other nodes.
 pub struct Peers {
     transport: Arc<dyn Transport>,
@@ -76,6 +82,9 @@ pub struct Peers {
     /// How often a leader here was the first to notice that another node has lost writes.
     reversions: AtomicU64,
     pacer: SnapshotPacer,
+    pub lease_length: LeaseLength,
+    /// When a probe last found no process at a node's address.
+    refusals: Mutex<HashMap<NodeId, Instant>>,
 }
 
 struct Outgoing {
@@ -85,9 +94,40 @@ struct Outgoing {
 }
 
 impl Peers {
-    pub fn new(transport: Arc<dyn Transport>, pacer: SnapshotPacer) -> Arc<Self> {
-        let (addresses, outboxes, vanished, reversions) = Default::default();
-        Arc::new(Self { transport, addresses, outboxes, vanished, reversions, pacer })
+    pub fn new(
+        transport: Arc<dyn Transport>,
+        pacer: SnapshotPacer,
+        lease_length: LeaseLength,
+    ) -> Arc<Self> {
+        let (addresses, outboxes, vanished, reversions, refusals) = Default::default();
+        Arc::new(Self {
+            transport,
+            addresses,
+            outboxes,
+            vanished,
+            reversions,
+            pacer,
+            lease_length,
+            refusals,
+        })
+    }
+
+    /// Sends `node` an empty frame. Returns whether the connection was refused or reset.
+    pub async fn probe(&self, node: NodeId, address: &str) -> bool {
+        let is_refused = match send_frame(&*self.transport, address, &[], PROBE_TIMEOUT).await {
+            Err(TransportError::Unreachable { .. }) => true,
+            Err(TransportError::TimedOut { after, .. }) => after.is_zero(),
+            Ok(_) | Err(TransportError::Refused { .. }) => false,
+        };
+        match is_refused {
+            true => self.refusals.lock().insert(node, Instant::now()),
+            false => self.refusals.lock().remove(&node),
+        };
+        is_refused
+    }
+
+    pub fn is_refusing(&self, node: NodeId) -> bool {
+        self.refusals.lock().get(&node).is_some_and(|at| at.elapsed() < REFUSAL_MEMORY)
     }
 
     pub fn allows(&self, feature: Feature) -> bool {
@@ -281,6 +321,8 @@ pub struct Network {
     /// How long an append may take, its fsync on the other side included.
     pub append_timeout: Duration,
     pub pulse: Arc<Pulse>,
+    /// Up to this term, a vote that openraft requests as for a transfer is an early one.
+    pub early_term: Arc<AtomicU64>,
     /// Somebody waits for followers to apply the log up to here.
     pub wanted: watch::Receiver<u64>,
     /// The index after the last entry that was appended to the log.
@@ -294,6 +336,7 @@ pub struct Link {
     target: ReplicaId,
     place: Place,
     append_timeout: Duration,
+    early_term: Arc<AtomicU64>,
     wanted: watch::Receiver<u64>,
     appended: watch::Receiver<u64>,
     /// Of a link for heartbeats.
@@ -314,6 +357,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             place: place.clone(),
             append_timeout: self.append_timeout,
+            early_term: self.early_term.clone(),
             wanted: self.wanted.clone(),
             appended: self.appended.clone(),
             pulse: None,
@@ -423,7 +467,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
         rpc: VoteRequest,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.send(Message::Vote(rpc), option.soft_ttl()).await? {
+        let is_early = rpc.leadership_transfer
+            && rpc.vote.leader_id.term <= self.early_term.load(Ordering::Acquire);
+        let message = if is_early { Message::EarlyVote(rpc) } else { Message::Vote(rpc) };
+        match self.send(message, option.soft_ttl()).await? {
             Reply::Vote(response) => Ok(response),
             _ => Err(unexpected()),
         }

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! mirror.rs      leadership and the lease, readable without waiting
+//! early_election.rs  succeeds a crashed leader as soon as its lease ends
 //! membership.rs  the steps that add and remove replicas
 //! split.rs       proposes a split, without the lease meanwhile
 //! merge.rs       the steps of a merge, at the node that leads both ranges
@@ -14,6 +15,7 @@
 //! size.rs        the size and the middle of a range
 //! ```
 
+mod early_election;
 pub mod membership;
 mod merge;
 mod mirror;
@@ -41,6 +43,7 @@ use crate::tuning::Tuning;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::version::Feature;
 use core_domain::{LogSequenceNumber, NodeId, RangeId, ReplicaId};
+use early_election::Promise;
 use futures::future::BoxFuture;
 use mirror::{Mirror, Watched};
 use openraft::async_runtime::WatchReceiver;
@@ -53,7 +56,7 @@ use pause::Pause;
 use rest::Rest;
 use standing::Standing;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use storage::Cf;
 use tokio::sync::{Notify, watch};
@@ -108,6 +111,7 @@ pub struct Replica {
     tuning: Arc<Tuning>,
     running: RwLock<Arc<Running>>,
     mirror: Mirror,
+    promise: Promise,
     /// While nobody uses the range.
     rest: Mutex<Option<Rest>>,
     /// One change of membership at a time.
@@ -139,6 +143,8 @@ pub(crate) struct Running {
     pub log: Arc<GroupLog>,
     pub metrics: MetricsWatch,
     pulse: Arc<Pulse>,
+    /// The last term for which it may have begun an early election.
+    early_term: Arc<AtomicU64>,
     /// Followers should have applied the log up to here.
     wanted: watch::Sender<u64>,
     /// Its rest has ended.
@@ -210,8 +216,7 @@ impl Replica {
         }
         let held = mirror.sole_voter.load(Ordering::Acquire)
             || (mirror.leaseless_term.load(Ordering::Acquire) != term
-                && (mirror.now() < mirror.lease_until.load(Ordering::Acquire)
-                    || is_planted(PlantedBug::LeasesNeverLapse)));
+                && (mirror.has_lease() || is_planted(PlantedBug::LeasesNeverLapse)));
         let serving = held && mirror.ready.load(Ordering::Acquire);
         if mirror.term.load(Ordering::Acquire) != term {
             return Leadership::Follower;
@@ -326,7 +331,8 @@ impl Replica {
         let lapsed = mirror.now().saturating_sub(mirror.lease_until.load(Ordering::Acquire));
         self.leadership() != Leadership::Follower
             && (mirror.sole_voter.load(Ordering::Acquire)
-                || Duration::from_nanos(lapsed) < 2 * self.tuning.election_timeout_max)
+                || Duration::from_nanos(lapsed) + self.peers.lease_length.asked()
+                    < 3 * self.tuning.election_timeout_max)
     }
 
     async fn propose_encoded(&self, proposal: Proposal) -> Result<Applied> {
@@ -565,6 +571,7 @@ impl Replica {
             tuning,
             running: RwLock::new(Arc::new(running)),
             mirror: Mirror::new(),
+            promise: Promise::new(),
             rest: Mutex::new(None),
             changing: tokio::sync::Mutex::new(()),
             moving: tokio::sync::Mutex::new(()),
@@ -756,7 +763,9 @@ async fn run(
     let pulse = Arc::new(Pulse::new(tuning.election_timeout_max, writer.clone()));
     let (peers, append_timeout) = (peers.clone(), tuning.election_timeout_max);
     let (wanted, heard) = watch::channel(0);
+    let early_term = Arc::new(AtomicU64::new(0));
     let network = Network {
+        early_term: early_term.clone(),
         peers,
         range,
         append_timeout,
@@ -774,7 +783,7 @@ async fn run(
             }
         })?;
     let metrics = raft.metrics();
-    Ok(Running { raft, machine, log, metrics, pulse, wanted, roused: Notify::new() })
+    Ok(Running { raft, machine, log, metrics, pulse, early_term, wanted, roused: Notify::new() })
 }
 
 /// Boxed, or each crate that starts a replica would compile openraft's core again.

@@ -33,6 +33,7 @@ use crate::log::format::{self, Tag};
 use crate::log::group::{GroupLog, last_on_disk, mark_for_rebuild, read_record};
 use crate::log::writer::{LogTrace, LogWriter};
 use crate::machine::{HostEvent, Machine, Meta, Spans, Surroundings};
+use crate::network::lease_length::LeaseLength;
 use crate::network::message::{Envelope, Message, Reply};
 use crate::network::pacer::SnapshotPacer;
 use crate::network::{Peers, RAFT_SERVICE};
@@ -99,6 +100,7 @@ impl Store {
             peers: Peers::new(
                 transport.clone(),
                 SnapshotPacer::new(tuning.snapshot_bytes_per_second.clone()),
+                LeaseLength::new(2 * tuning.heartbeat_interval, tuning.election_timeout_max),
             ),
             writer,
             tuning: Arc::new(tuning),
@@ -311,6 +313,16 @@ impl Store {
 
     pub(crate) fn tuning(&self) -> &Tuning {
         &self.tuning
+    }
+
+    /// Returns whether `node` refuses or resets a connection. Only then do the replicas here vote early.
+    pub async fn probe(&self, node: NodeId, address: &str) -> bool {
+        self.peers.probe(node, address).await
+    }
+
+    /// The lease that the leaders on this node ask for.
+    pub fn lease_length(&self) -> std::time::Duration {
+        self.peers.lease_length.asked()
     }
 
     pub(crate) fn peers(&self) -> &Arc<Peers> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 pub struct Tuning {
     pub heartbeat_interval: Duration,
     pub election_timeout_min: Duration,
-    /// Also the lease: at most one second (protocol.md, rule 11).
+    /// Also the longest lease: at most one second (rule 11). The shortest is two heartbeat intervals.
     pub election_timeout_max: Duration,
     /// After that, the outcome of a proposal is unknown.
     pub propose_timeout: Duration,

@@ -14,6 +14,7 @@
 //! The leaders of idle ranges quiesce (`quiescence.rs`).
 
 pub(crate) mod attraction;
+pub(crate) mod crashes;
 mod leader_choice;
 pub(crate) mod quiescence;
 mod spreading;

@@ -259,6 +259,7 @@ impl RangeSender {
             let begun = Instant::now();
             let descriptor = moved.as_deref().unwrap_or(descriptor);
             let target = self.target(descriptor, hint.take(), redirects);
+            let failed = target.as_ref().map(|target| self.node_of(target));
             let miss = match target {
                 Some(target) => {
                     let (node, trips) = (self.node_of(&target), RoundTrips::current());
@@ -362,11 +363,25 @@ impl RangeSender {
             }
             // Two nodes that each believe that the other leads are given time to learn.
             match hint.is_none() {
-                true => tokio::time::sleep(Duration::from_millis(10 << redirects.min(3))).await,
+                true => Box::pin(self.pause(range, failed, redirects)).await,
                 false if redirects > 2 => tokio::time::sleep(Duration::from_millis(2)).await,
                 false => {}
             }
             waited += begun.elapsed();
+        }
+    }
+
+    /// Between two attempts. It ends early if the leader that has `failed` gets a successor.
+    async fn pause(&self, range: RangeId, failed: Option<NodeId>, attempts: u32) {
+        let pause = tokio::time::sleep(Duration::from_millis(10 << attempts.min(3)));
+        let Some(replica) = self.store.group(range) else { return pause.await };
+        let Some(last) = replica.leader().map(|leader| leader.node).or(failed) else {
+            return pause.await;
+        };
+        tokio::select! {
+            biased;
+            () = pause => {}
+            () = replica.await_leader_other_than(last) => {}
         }
     }
 
@@ -580,6 +595,7 @@ impl RangeSender {
             | RangeRequest::CutOff { .. }
             | RangeRequest::Erase { .. }
             | RangeRequest::QueryTxn { .. }
+            | RangeRequest::Abort { .. }
             | RangeRequest::MoveMarks { .. }
             | RangeRequest::FindIntents { .. }
             | RangeRequest::Export(_)

@@ -36,7 +36,11 @@ impl Link {
         }
         let (vote, previous) = (request.vote, request.prev_log_id);
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-        let envelope = encode_one(&self.envelope(Message::Append(request)));
+        let message = match self.peers.lease_length.shortened() {
+            Some(lease) => Message::AppendWithLease { request, lease },
+            None => Message::Append(request),
+        };
+        let envelope = encode_one(&self.envelope(message));
         let timeout = option.soft_ttl().max(self.append_timeout);
         Ok(Append { vote, previous, last, envelope, timeout })
     }

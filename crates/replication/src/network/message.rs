@@ -13,6 +13,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 #[derive(Serialize, Deserialize)]
 pub struct Envelope {
@@ -85,6 +86,18 @@ pub enum Message {
     AwaitApplied {
         index: u64,
     },
+    /// From format 9: as `Append`, but the leader relies on the answer for no longer than `lease`.
+    AppendWithLease {
+        request: AppendEntriesRequest<TypeConfig>,
+        lease: Duration,
+    },
+    /// From format 9: answer `Done` if you would grant an `EarlyVote` to a log that ends with `last`.
+    EarlyPreVote {
+        crashed: NodeId,
+        last: Option<LogId>,
+    },
+    /// From format 9: a vote that waits only for the leases that the voter has granted.
+    EarlyVote(VoteRequest),
 }
 
 #[derive(Serialize, Deserialize)]

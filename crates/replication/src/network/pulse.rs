@@ -34,10 +34,12 @@ impl Pulse {
         Self { lease, writer, base: TypeConfig::now(), answered: AtomicU64::new(0) }
     }
 
-    pub fn note(&self, answered: TokioInstant) {
-        if answered > self.base {
-            self.answered.fetch_max((answered - self.base).as_nanos() as u64, Ordering::Relaxed);
-        }
+    /// Returns the age of the answer that this one replaces, if it is newer.
+    pub fn note(&self, answered: TokioInstant) -> Option<Duration> {
+        let answered = (answered > self.base).then(|| (answered - self.base).as_nanos() as u64)?;
+        let before = self.answered.fetch_max(answered, Ordering::Relaxed);
+        let age = || (TypeConfig::now() - self.base).saturating_sub(Duration::from_nanos(before));
+        (before < answered).then(age)
     }
 
     /// Whether a heartbeat may leave now.

@@ -8,25 +8,27 @@
 use super::{Replica, Running};
 use crate::raft_types::{Metrics, StoredMembership, TypeConfig};
 use core_domain::ReplicaId;
+use core_domain::version::Feature;
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::TypeConfigExt;
 use openraft::{ServerState, TokioInstant};
 use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
-/// Part of a lease that its holder trusts: the rest allows for clocks that run at other rates.
-const LEASE_MARGIN: f64 = 0.8;
-
 /// Leadership as atomics, for reads that must not wait. Written by the watching task alone,
 /// `term` last on gaining and first on losing.
 pub(super) struct Mirror {
     pub base: TokioInstant,
+    /// No later than `base`.
+    started: tokio::time::Instant,
     /// The term that this replica leads in, or 0.
     pub term: AtomicU64,
     /// An entry of that term is applied.
     pub ready: AtomicBool,
     /// Nanoseconds after `base`.
     pub lease_until: AtomicU64,
+    /// Likewise. It has no lease until then, because it has answered an early vote.
+    pub leaseless_until: AtomicU64,
     pub sole_voter: AtomicBool,
     /// It leads, and nobody else has a replica.
     pub is_alone: AtomicBool,
@@ -43,10 +45,12 @@ pub(super) struct Mirror {
 impl Mirror {
     pub fn new() -> Self {
         Self {
+            started: tokio::time::Instant::now(),
             base: TypeConfig::now(),
             term: AtomicU64::new(0),
             ready: AtomicBool::new(false),
             lease_until: AtomicU64::new(0),
+            leaseless_until: AtomicU64::new(0),
             sole_voter: AtomicBool::new(false),
             is_alone: AtomicBool::new(false),
             changes: AtomicU32::new(0),
@@ -57,6 +61,12 @@ impl Mirror {
 
     pub fn now(&self) -> u64 {
         (TypeConfig::now() - self.base).as_nanos() as u64
+    }
+
+    pub fn has_lease(&self) -> bool {
+        let now = self.now();
+        now < self.lease_until.load(Ordering::Acquire)
+            && now >= self.leaseless_until.load(Ordering::SeqCst)
     }
 
     /// Whether it was leading.
@@ -97,8 +107,13 @@ impl Replica {
         }
         if let Some(acked) = metrics.last_quorum_acked {
             let acked = acked.into_inner();
-            running.pulse.note(acked);
-            let trusted = self.tuning.election_timeout_max.mul_f64(LEASE_MARGIN);
+            let length = &self.peers.lease_length;
+            if let Some(age) = running.pulse.note(acked)
+                && self.allows(Feature::ShortLeases)
+            {
+                length.note_age(age, tokio::time::Instant::now());
+            }
+            let trusted = length.trusted_after(mirror.started + (acked - mirror.base));
             let since_base = acked - mirror.base;
             mirror.lease_until.store((since_base + trusted).as_nanos() as u64, Ordering::Release);
         }
@@ -162,10 +177,13 @@ pub(super) async fn watch(replica: &Weak<Replica>, running: &Running) -> Watched
             let mirror = &replica.mirror;
             let leads = now.state == ServerState::Leader;
             let needs_lease = leads && !mirror.sole_voter.load(Ordering::Acquire);
-            let has_lease = mirror.now() < mirror.lease_until.load(Ordering::Acquire);
+            let interval = replica.tuning.heartbeat_interval / 2;
+            // A lease that would lapse before the next look is renewed as soon as a majority answers.
+            let next_look = mirror.now() + (interval * 5 / 4).as_nanos() as u64;
+            let has_lease = next_look < mirror.lease_until.load(Ordering::Acquire);
             let serves = mirror.ready.load(Ordering::Acquire) && (has_lease || !needs_lease);
             let looks_after_it = needs_lease && !replica.is_still();
-            let lease_check = looks_after_it.then_some(replica.tuning.heartbeat_interval / 2);
+            let lease_check = looks_after_it.then_some(interval);
             (complete && (!leads || serves), lease_check)
         };
         let lease_ages = async {

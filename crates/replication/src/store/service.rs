@@ -39,11 +39,20 @@ impl Handler for RaftService {
 }
 
 fn brings_entries(envelope: &Envelope) -> bool {
-    matches!(&envelope.message, Message::Append(request) if !request.entries.is_empty())
+    match &envelope.message {
+        Message::Append(request) | Message::AppendWithLease { request, .. } => {
+            !request.entries.is_empty()
+        }
+        _ => false,
+    }
 }
 
 pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
     let Envelope { node, range, to, message } = envelope;
+    let (message, lease) = match message {
+        Message::AppendWithLease { request, lease } => (Message::Append(request), Some(lease)),
+        message => (message, None),
+    };
     if node != store.node() {
         // Its replicas must not come to life on an empty disk: they would vote again.
         return Reply::Absent;
@@ -113,6 +122,7 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             if !request.entries.is_empty() {
                 replica.rouse();
             }
+            replica.grant_lease(lease).await;
             match replica.running().raft.append_entries(request).await {
                 Ok(response) => Reply::Append(response),
                 Err(error) => Reply::Failed(error.to_string()),
@@ -133,6 +143,10 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             Ok(response) => Reply::Vote(response),
             Err(error) => Reply::Failed(error.to_string()),
         },
+        Message::EarlyPreVote { crashed, last } => replica.answer_early_pre_vote(crashed, last),
+        Message::EarlyVote(request) => {
+            to_its_end(async move { replica.vote_early(request).await }).await
+        }
         Message::Transfer(request) => {
             match replica.running().raft.handle_transfer_leader(request).await {
                 Ok(response) => Reply::Transfer(response),
@@ -190,6 +204,7 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
             }
         }
         Message::Soundness
+        | Message::AppendWithLease { .. }
         | Message::MergeOutcome(_)
         | Message::Create { .. }
         | Message::Restore { .. }
@@ -240,6 +255,7 @@ async fn install(
         Some(reason) => Reply::Failed(reason),
         None => {
             let snapshot = Snapshot { meta, snapshot: SnapshotData::Staged(staged) };
+            replica.grant_lease(None).await;
             match replica.running().raft.install_full_snapshot(vote, snapshot).await {
                 Ok(response) => Reply::Snapshot(response),
                 // It may still be at work on the chunks.
