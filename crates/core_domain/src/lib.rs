@@ -82,12 +82,13 @@ pub use id::{
 };
 pub use key::{Key, Span, Value};
 pub use kv::{
-    ChangeList, Changes, CommitCheck, CommitReceipt, Cutoff, KvCommitConditions, KvCommitted,
-    KvLocks, KvNoWait, KvReads, KvSavepoints, KvShared, KvStatements, KvStore, KvTransaction,
-    KvWrites, LockMode, LockWait, LockedValue, NearestReplicas, OtherWaits, PointRead, RangeAdmin,
-    RangeVersion, ReadAt, RecentStatement, RecentUse, SavepointId, SavepointKind, ScanOptions,
-    ScanPage, SharedSnapshot, StatementMode, StatementState, TimestampOracle, TxnOptions,
-    TxnSettings, TxnStatus, TxnSummary, Unlock, WaitGraph, WaitLimit, WaitPolicy,
+    ChangeList, Changes, CommitCheck, CommitGate, CommitPoint, CommitReceipt, Cutoff,
+    KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvSavepoints, KvShared,
+    KvStatements, KvStore, KvTransaction, KvWrites, LockMode, LockWait, LockedValue,
+    NearestReplicas, OtherWaits, PointRead, RangeAdmin, RangeVersion, ReadAt, RecentStatement,
+    RecentUse, SavepointId, SavepointKind, ScanOptions, ScanPage, SharedSnapshot, StatementMode,
+    StatementState, TimestampOracle, TxnOptions, TxnSettings, TxnStatus, TxnSummary, Unlock,
+    WaitGraph, WaitLimit, WaitPolicy,
 };
 pub use live::Live;
 pub use node::{Locality, NodeState, ReplicationMode, next_node_key};

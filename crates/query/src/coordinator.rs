@@ -209,6 +209,10 @@ impl KvStore for TxnCoordinator {
     }
 
     /// Slow when the transaction is not of this node and now.
+    async fn abort(&self, point: &core_domain::CommitPoint) -> KvResult<TxnStatus> {
+        self.outcomes.abort(point).await
+    }
+
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus> {
         let status = self.outcomes.outcome_of(txn).await?;
         if let Some(report) = crate::txn::facts::STATUSES.observer() {

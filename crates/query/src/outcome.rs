@@ -8,15 +8,16 @@
 //!                  else nobody knows
 //! ```
 
-use crate::routing::range_service::{decode, encode};
+use crate::routing::range_service::{Envelope, decode, encode};
 use crate::txn::TxnContext;
 use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
-    Key, KvError, KvResult, KvStatements, KvTransaction, StatementMode, Timestamp, TxnId,
-    TxnOptions, TxnStatus,
+    CommitPoint, Key, KvError, KvResult, KvStatements, KvTransaction, StatementMode, Timestamp,
+    TxnId, TxnOptions, TxnStatus,
 };
 use futures::future::join_all;
 use placement::{Abandoned, GarbageCollector};
@@ -93,6 +94,34 @@ impl Outcomes {
             && self.count_nodes().await? == Some(told.len() as u64 + 1)
             && !self.gc.is_forgotten(txn).await?;
         Ok(if is_lost { TxnStatus::RolledBack } else { recorded })
+    }
+
+    /// See [`core_domain::KvStore::abort`].
+    pub(crate) async fn abort(&self, point: &CommitPoint) -> KvResult<TxnStatus> {
+        let CommitPoint { txn, primary } = point.clone();
+        let request = match is_planted(PlantedBug::ReplaysAbortNothing) {
+            true => {
+                let now = self.context.oracle.draw().await?;
+                RangeRequest::QueryTxn { txn, primary, seen: now, now }
+            }
+            false => RangeRequest::Abort { txn, primary },
+        };
+        let status = match self.context.resolver.decided(txn, &point.primary, request).await? {
+            TxnStatus::InProgress if is_planted(PlantedBug::ReplaysAbortNothing) => {
+                return Ok(TxnStatus::RolledBack);
+            }
+            TxnStatus::RolledBack if self.gc.is_forgotten(txn).await? => TxnStatus::Unknown,
+            status => status,
+        };
+        // Its successor needs the same rows, and would wait for the locks to expire.
+        let sender = self.context.sender.clone();
+        tokio::spawn(async move {
+            let (others, timeout) = (sender.liveness.reachable(), sender.tuning.call_timeout);
+            let message = encode(&Envelope::Abandoned { txn });
+            let told = others.iter().map(|(_, to)| sender.call(to, message.clone(), timeout));
+            futures::join!(join_all(told), sender.evaluator().presume_dead(txn));
+        });
+        Ok(status)
     }
 
     /// Whether it began before this node's present life, and nothing of an earlier one is under way.

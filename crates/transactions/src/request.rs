@@ -184,6 +184,8 @@ pub enum RangeRequest {
     ReportWithWriter { node: NodeId, oldest: Timestamp, writer: Timestamp },
     /// System range only: as `Draw`, and then `calls`, each of which has one of the first timestamps → `Counted`.
     Count { count: u32, calls: Vec<CounterCall> },
+    /// As `QueryTxn`, but an undecided transaction is rolled back at once. From format 9.
+    Abort { txn: TxnId, primary: Key },
 }
 
 /// Asks where versions above `after` and up to `at` may be.
@@ -276,7 +278,7 @@ impl RangeRequest {
             | Self::ConcludeAsync { .. }
             | Self::SettleSecondaries { .. }
             | Self::BulkDecide { .. } => "resolve intents",
-            Self::Rollback { .. } => "roll back",
+            Self::Rollback { .. } | Self::Abort { .. } => "roll back",
             Self::QueryTxn { .. } | Self::FindTxn { .. } | Self::PushTxn { .. } => {
                 "check transaction"
             }

@@ -33,7 +33,7 @@ mod store;
 mod writes;
 
 pub use committed::{ChangeList, Changes, KvCommitted, RangeVersion};
-pub use conditions::{CommitCheck, KvCommitConditions};
+pub use conditions::{CommitCheck, CommitGate, CommitPoint, KvCommitConditions};
 pub use counters::{Counter, CounterAnswer, CounterCall, CounterOp, Counters, Run};
 pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;
@@ -124,6 +124,8 @@ pub struct TxnSettings {
     /// Optimistic locking: row locks are only noted, and the commit takes them. It counts only for a transaction that keeps
     /// its snapshot, and has neither a snapshot nor a lock yet.
     pub defers_locks: bool,
+    /// The first gate stays.
+    pub commit_gate: Option<Arc<dyn CommitGate>>,
 }
 
 /// Ends the waits of a transaction at fences. The store polls it a few times a second.

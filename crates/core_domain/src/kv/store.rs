@@ -1,6 +1,8 @@
 //! What a node offers outside a transaction.
 
-use super::{Counters, KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions};
+use super::{
+    CommitPoint, Counters, KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions,
+};
 use crate::consistency::ReadWish;
 use crate::error::KvResult;
 use crate::handoff::HandOff;
@@ -43,6 +45,10 @@ pub trait KvStore: TimestampOracle + Counters + WaitGraph + RangeAdmin {
 
     /// The outcome of any transaction of the cluster.
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus>;
+
+    /// Rolls a transaction of any node back for good, unless it has committed (rule 28). `Unknown`: its status record may have
+    /// expired. Needs cluster version 9.
+    async fn abort(&self, point: &CommitPoint) -> KvResult<TxnStatus>;
 
     /// Once this returns, each transaction that `cutoff` refuses has committed in its spans, or never will.
     ///

@@ -111,6 +111,10 @@ pub(crate) enum Envelope {
         node: NodeId,
         request: Reclaim,
     },
+    /// The transaction is decided, and its coordinator may be gone: free its locks. Needs cluster version 9.
+    Abandoned {
+        txn: TxnId,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -158,6 +162,10 @@ impl Handler for RangeService {
             Envelope::ExecuteInEpoch { range, from, request, epoch } => {
                 sender.evaluator.hear_of_epoch(epoch);
                 Reply::Executed(sender.execute_for(from, range, request).await)
+            }
+            Envelope::Abandoned { txn } => {
+                sender.evaluator.presume_dead(txn).await;
+                Reply::Runs(false)
             }
             Envelope::Locate { key, before } => Reply::Located(located(sender.local(&key, before))),
             Envelope::LocateRange { range } => {

@@ -86,7 +86,7 @@ pub(crate) fn first_version(request: &RangeRequest) -> u32 {
         | R::WithLateLocks { .. }
         | R::WithTimestamp(..)
         | R::Changes(..) => 8,
-        R::ReportWithWriter { .. } | R::Count { .. } => 9,
+        R::ReportWithWriter { .. } | R::Count { .. } | R::Abort { .. } => 9,
     };
     of(request).max(of(request.innermost()))
 }
@@ -183,6 +183,7 @@ pub(crate) fn has_effects(request: &RangeRequest) -> bool {
         | RangeRequest::PassFences { .. }
         | RangeRequest::CutOff { .. }
         | RangeRequest::QueryTxn { .. }
+        | RangeRequest::Abort { .. }
         | RangeRequest::PushTxn { .. }
         | RangeRequest::Validate { .. }
         | RangeRequest::FindTxn { .. }

@@ -140,10 +140,15 @@ pub(super) async fn commit_by_parts(
     commit: &mut Commit,
 ) -> KvResult<CommitReceipt> {
     let started = Instant::now();
+    let mut admitted = None;
     loop {
         let mut parts = commit.parts().await;
         if let Ok(parts) = &mut parts {
             commit.place_primary(parts);
+        }
+        if parts.is_ok() && admitted.as_ref() != Some(&commit.primary) {
+            let primary = admitted.insert(commit.primary.clone());
+            parts = transaction.pass_commit_gate(Some(primary)).await.and(parts);
         }
         let outcome = match parts.as_deref() {
             Err(error) => Err(commit.failure(error.clone())),

@@ -10,11 +10,11 @@ use crate::txn::transaction::Transaction;
 use async_trait::async_trait;
 use core_domain::prepared::Verdict;
 use core_domain::{
-    CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads, KvResult,
-    KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue, PointRead,
-    Pushdown, ReadAt, ReadSpan, RecentStatement, RecentUse, ReplicationMode, SavepointId,
-    SavepointKind, ScanOptions, Span, SpansPage, StatementMode, StatementState, Timestamp, TxnId,
-    TxnOptions, TxnSettings, TxnSummary, Unlock, Value, WaitPolicy,
+    CommitPoint, CommitReceipt, Key, KvCommitConditions, KvCommitted, KvLocks, KvNoWait, KvReads,
+    KvResult, KvSavepoints, KvStatements, KvTransaction, KvWrites, LockMode, LockedValue,
+    PointRead, Pushdown, ReadAt, ReadSpan, RecentStatement, RecentUse, ReplicationMode,
+    SavepointId, SavepointKind, ScanOptions, Span, SpansPage, StatementMode, StatementState,
+    Timestamp, TxnId, TxnOptions, TxnSettings, TxnSummary, Unlock, Value, WaitPolicy,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -36,8 +36,13 @@ impl KvTransaction for Transaction {
     }
 
     fn configure(&self, settings: TxnSettings) {
-        let TxnSettings { memory_bytes_max, read_by_quorum, fence_wait_limit, defers_locks } =
-            settings;
+        let TxnSettings {
+            memory_bytes_max,
+            read_by_quorum,
+            fence_wait_limit,
+            defers_locks,
+            commit_gate,
+        } = settings;
         if defers_locks {
             deferred_locks::defer_locks(self);
         }
@@ -46,6 +51,9 @@ impl KvTransaction for Transaction {
         }
         if let Some(by_quorum) = read_by_quorum {
             self.by_quorum.store(by_quorum, Ordering::Relaxed);
+        }
+        if let Some(gate) = commit_gate {
+            self.commit_gate.get_or_init(|| gate);
         }
         if let Some(limit) = fence_wait_limit {
             self.fence_wait_limit.get_or_init(|| limit);
@@ -323,6 +331,11 @@ impl KvCommitConditions for Transaction {
     fn require_unchanged(&self, rows: ReadSpan) {
         facts::report(self, || TxnFact::Read { span: rows.span.clone(), at: Some(rows.since) });
         self.state.lock().unchanged.push(rows);
+    }
+
+    fn expected_commit_point(&self) -> Option<CommitPoint> {
+        let primary = self.state.lock().buffer.iter().next()?.0.clone();
+        Some(CommitPoint { txn: *self.id.get()?, primary })
     }
 
     async fn is_alone(&self) -> KvResult<bool> {

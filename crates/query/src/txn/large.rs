@@ -318,6 +318,7 @@ async fn decide_bulk(
         return Err(Failure::No(KvError::Conflict { key, other: TxnId::default() }));
     }
     *primary = primary_of_bulk(transaction, bulk).await.map_err(Failure::No)?;
+    transaction.pass_commit_gate(Some(primary)).await.map_err(Failure::No)?;
     let locked: Vec<LockedKey> = {
         let mut state = transaction.state.lock();
         if std::mem::replace(&mut state.ended, true) {

@@ -74,6 +74,7 @@ pub(crate) async fn commit_provisionally(
     };
     if let (Some(log), false) = (transaction.context.hand_off.get(), changes.is_empty()) {
         check_size("a provisional transaction", HintChange::bytes(&changes), HINT_BYTES_MAX)?;
+        transaction.pass_commit_gate(None).await?;
         let left = log.append(changes, after, copies).await?;
         if !log.may_acknowledge(left.dot).await {
             return Err(KvError::OutcomeUnknown { txn: transaction.id() });

@@ -14,7 +14,10 @@ use crate::commit::release::{Leftover, release};
 use crate::txn::TxnContext;
 use crate::txn::grants::Grants;
 use crate::txn::state::TxnState;
-use core_domain::{KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus, WaitLimit};
+use core_domain::{
+    CommitGate, CommitPoint, Key, KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus,
+    WaitLimit,
+};
 use parking_lot::Mutex;
 use placement::Epoch;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -47,6 +50,7 @@ pub(crate) struct Transaction {
     /// Set if writes are provisional: the number of other nodes that must have a copy.
     pub(super) provisional: OnceLock<usize>,
     pub(super) fence_wait_limit: OnceLock<Arc<dyn WaitLimit>>,
+    pub(super) commit_gate: OnceLock<Arc<dyn CommitGate>>,
     /// Keeps the renewal of advisory locks from overlapping their release.
     pub(super) turn: tokio::sync::Mutex<()>,
 }
@@ -90,6 +94,7 @@ impl Transaction {
             by_quorum: AtomicBool::new(false),
             provisional: OnceLock::new(),
             fence_wait_limit: OnceLock::new(),
+            commit_gate: OnceLock::new(),
             turn: tokio::sync::Mutex::default(),
             state: Mutex::new(TxnState::new(options, held)),
         })
@@ -106,6 +111,12 @@ impl Transaction {
             self.id.get_or_init(|| drawn);
         }
         Ok(())
+    }
+
+    /// Rule 28: call it before the first request of a commit that is decided at `primary`. `None` for provisional writes.
+    pub(super) async fn pass_commit_gate(&self, primary: Option<&Key>) -> KvResult<()> {
+        let Some(gate) = self.commit_gate.get() else { return Ok(()) };
+        gate.admit(primary.map(|key| CommitPoint { txn: self.id(), primary: key.clone() })).await
     }
 
     pub(crate) fn remember_rollback(&self) {

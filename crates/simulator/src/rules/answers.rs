@@ -221,6 +221,7 @@ impl Model {
             | Request::CommitPrimary { txn, primary, .. }
             | Request::BulkCommit { txn, primary, .. }
             | Request::Rollback { txn, primary }
+            | Request::Abort { txn, primary }
             | Request::QueryTxn { txn, primary, .. }
             | Request::PushTxn { txn, primary, .. } => (*txn, from_ref(primary)),
             Request::CommitValidated(commit) => (commit.txn, from_ref(&commit.primary)),

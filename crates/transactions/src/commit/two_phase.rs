@@ -414,6 +414,20 @@ impl Committer<'_> {
         .await
     }
 
+    /// As `query_txn`, but it does not wait for the coordinator.
+    pub(crate) async fn abort(
+        &self,
+        txn: TxnId,
+        primary: Key,
+    ) -> Result<RangeResponse, RangeError> {
+        let keys = [primary];
+        self.step(&keys, |admission| match self.decided(admission, &keys, &keys[0], txn)? {
+            Some(outcome) => Ok(Step::Answer(RangeResponse::Status(outcome.into()))),
+            None => self.decide_abandoned(admission, txn, &keys[0]),
+        })
+        .await
+    }
+
     /// Whether `txn` may live, as far as this leader knows, which serves since `since`. `seen`, `now`: timestamps of when
     /// an intent of it was met first, and of now. Zero for `seen`: no node says that it runs it.
     pub(crate) fn may_go_on(
@@ -453,7 +467,17 @@ impl Committer<'_> {
             return Ok(Step::Answer(RangeResponse::Secondaries { keys, min_commit }));
         }
         tracing::warn!(%txn, %primary, "rolling back an abandoned transaction");
-        self.decide_rollback(admission, txn, primary)
+        let step = self.decide_rollback(admission, txn, primary)?;
+        if let Step::Propose(evaluated, ..) = &step {
+            let mut state = self.gate.state.lock();
+            // An asynchronous prewrite may have been applied before the key was latched, and have committed the transaction.
+            let own = state.intents.write_on(primary).filter(|write| write.txn == txn);
+            if own.is_some_and(|write| write.secondaries.is_some()) {
+                state.flights.land(&evaluated.flight, evaluated.keys.iter());
+                return Err(Obstacle::Moved);
+            }
+        }
+        Ok(step)
     }
 
     /// What `txn` has prewritten on `key`.

@@ -87,6 +87,7 @@ impl Evaluator {
             RangeRequest::QueryTxn { txn, primary, seen, now } => {
                 Box::pin(committer.query_txn(txn, primary, seen, now)).await
             }
+            RangeRequest::Abort { txn, primary } => Box::pin(committer.abort(txn, primary)).await,
             RangeRequest::FindTxn { txn } => Box::pin(committer.find_txn(txn)).await,
             RangeRequest::Release { txn } => locker.release(txn),
             RangeRequest::ReleaseKeys { txn, keys } => locker.release_keys(txn, &keys),
