@@ -40,6 +40,10 @@ pub use feeds::upkeep::{FeedStatus, feed_statuses};
 pub use handoff::drain::drain_hand_off;
 pub use pgstream::Dialer;
 pub use session::{
+    Announcement, Arrival, Change, Loss, Mobility, Permits, ProxiedLogin, QueuePlace, Rehearsal,
+    Reopened, Sealed, Sequel, SessionAddress, lost_transaction,
+};
+pub use session::{
     Answer, CatalogCopy, ClusterView, ConnectParams, Measurement, Metrics, NoCluster, Notification,
     PipelineStart, Portal, Prepared, RuledLogin, Run, Server, ServerConfig, Session, SessionCore,
     Start, Statement, StatementCount, TRANSACTION_BYTES_DEFAULT, Totals, TraceSink,

@@ -10,10 +10,37 @@ use bytes::Bytes;
 use frontend::Body;
 use login::{Method, OAuth, Transport};
 use pgwire::messages::startup::Authentication as Answer;
-use sql::{ConnectParams, RuledLogin, SqlError};
+use sql::{ConnectParams, RuledLogin, SqlError, TlsInfo};
 use sql_error::sqlstate;
+use tls::CertificateDer;
 
 const OAUTH_MECHANISM: &str = "OAUTHBEARER";
+
+/// A client that wants to log in, as the login rules see it.
+pub(crate) struct Applicant {
+    pub peer: Peer,
+    /// It uses TCP without TLS.
+    pub is_in_clear: bool,
+    pub tls: Option<TlsInfo>,
+    pub end_point_hash: Option<Vec<u8>>,
+    /// It has proved that it has the key of the first. Nothing else is checked yet.
+    pub certificates: Vec<CertificateDer<'static>>,
+    /// A proxy has let it in from another machine, so the default of trust does not cover it.
+    pub needs_authentication: bool,
+}
+
+impl Applicant {
+    pub fn on(channel: &Channel, peer: Peer) -> Self {
+        Self {
+            peer,
+            is_in_clear: channel.is_tcp_in_clear(),
+            tls: channel.tls_info(),
+            end_point_hash: channel.end_point_hash().map(<[u8]>::to_vec),
+            certificates: channel.client_certificates().to_vec(),
+            needs_authentication: false,
+        }
+    }
+}
 
 impl Door {
     /// Adds to `params` what the client has proved.
@@ -21,33 +48,39 @@ impl Door {
         &self,
         channel: &mut Channel,
         params: &mut ConnectParams,
-        peer: Peer,
+        applicant: &Applicant,
     ) -> Result<(), Failure> {
-        params.tls = channel.tls_info();
-        let transport = peer.0.map_or(Transport::UnixSocket, |peer| Transport::Tcp {
+        params.tls.clone_from(&applicant.tls);
+        let transport = applicant.peer.0.map_or(Transport::UnixSocket, |peer| Transport::Tcp {
             address: peer.ip(),
-            is_tls: !channel.is_tcp_in_clear(),
+            is_tls: !applicant.is_in_clear,
         });
         let Some(login) = self
             .sql
-            .login_rule(&params.user, &params.database, transport, channel.client_certificates())
+            .login_rule(&params.user, &params.database, transport, &applicant.certificates)
             .await?
         else {
             if self.config.authentication == Authentication::Scram {
-                params.system_user = Some(self.scram(channel, &params.user, peer).await?);
+                params.system_user = Some(self.scram(channel, &params.user, applicant).await?);
+            } else if applicant.needs_authentication {
+                let message = "the proxy is reachable from other machines, and this cluster asks for no passwords";
+                let error = SqlError::fatal(sqlstate::INVALID_AUTHORIZATION_SPECIFICATION, message);
+                let hint =
+                    "Start the nodes with --auth scram-sha-256, or the proxy with --insecure.";
+                return Err(error.with_hint(hint).into());
             }
             return Ok(());
         };
         params.needs_role = true;
         if let Some(own) = params.tls.as_mut().filter(|_| login.certified.is_some()) {
-            own.client = channel.client_certificates().first().and_then(tls::description::identity);
+            own.client = applicant.certificates.first().and_then(tls::description::identity);
         }
         params.system_user = match &login.rule.method {
             Method::Reject => {
                 return Err(SqlError::internal("a rejected client was not refused").into());
             }
             Method::Trust => None,
-            Method::Password => Some(self.scram(channel, &params.user, peer).await?),
+            Method::Password => Some(self.scram(channel, &params.user, applicant).await?),
             Method::Certificate => login.certified.map(|name| format!("cert:CN={name}")),
             Method::Ldap(ldap) => {
                 let response = ask(channel, &Answer::CleartextPassword).await?;
@@ -66,9 +99,9 @@ impl Door {
         &self,
         channel: &mut Channel,
         user: &str,
-        peer: Peer,
+        applicant: &Applicant,
     ) -> Result<String, Failure> {
-        let offer = Offer::new(channel.end_point_hash());
+        let (offer, peer) = (Offer::new(applicant.end_point_hash.as_deref()), applicant.peer);
         let response = ask(channel, &Answer::SASL(offer.mechanisms())).await?;
         let mut body = Body { rest: &response };
         let mechanism = body.string().map_err(malformed)?;

@@ -7,6 +7,8 @@
 //! [`Channel::flush`]: at Sync, at Flush, and whenever [`FLUSH_BYTES`] are waiting, which is also
 //! what slows a query down to the pace of the client that reads it.
 
+mod proxy;
+
 use crate::outgoing::Outgoing;
 use bytes::{Buf, Bytes, BytesMut};
 use frontend::{BadFrame, SMALL_BYTES_MAX};
@@ -63,6 +65,8 @@ pub enum Stream {
     Tls(Box<ServerStream<TcpStream>>, Arc<Presented>),
     Unix(UnixStream),
     Memory(DuplexStream),
+    /// Stands for a stream while its session has it.
+    Lent,
 }
 
 impl Stream {
@@ -71,7 +75,7 @@ impl Stream {
         let _ = match self {
             Stream::Plain(stream) => stream.peek(&mut [0]).await.map(drop),
             Stream::Unix(stream) => stream.readable().await,
-            Stream::Tls(..) | Stream::Memory(_) => Ok(()),
+            Stream::Tls(..) | Stream::Memory(_) | Stream::Lent => Ok(()),
         };
     }
 }
@@ -89,6 +93,8 @@ pub struct Channel {
     message_bytes_max: usize,
     /// `None` before the node serves SQL.
     metrics: Option<Arc<Metrics>>,
+    /// Set if the other end is a proxy that can move the session.
+    pub(crate) proxy: Option<Box<proxy::ProxyLine>>,
 }
 
 impl Channel {
@@ -96,13 +102,14 @@ impl Channel {
     pub fn new(stream: Stream) -> Channel {
         Channel {
             stream,
-            input: BytesMut::with_capacity(READ_BYTES),
+            input: BytesMut::new(),
             discarding: 0,
             out: Outgoing::default(),
             sent: 0,
             sent_before: 0,
             message_bytes_max: SMALL_BYTES_MAX,
             metrics: None,
+            proxy: None,
         }
     }
 
@@ -139,8 +146,19 @@ impl Channel {
     pub fn end_point_hash(&self) -> Option<&[u8]> {
         match &self.stream {
             Stream::Tls(_, presented) => presented.end_point_hash.as_deref(),
-            Stream::Plain(_) | Stream::Unix(_) | Stream::Memory(_) => None,
+            Stream::Plain(_) | Stream::Unix(_) | Stream::Memory(_) | Stream::Lent => None,
         }
+    }
+
+    /// Known only to the two ends of this TLS connection.
+    pub(crate) fn keying_material(&self, label: &[u8]) -> Option<[u8; 32]> {
+        let Stream::Tls(stream, _) = &self.stream else { return None };
+        stream.get_ref().1.export_keying_material([0; 32], label, None).ok()
+    }
+
+    /// The stream, and what has arrived and was not taken.
+    pub(crate) fn into_parts(self) -> (Stream, BytesMut) {
+        (self.stream, self.input)
     }
 
     pub fn is_tcp_in_clear(&self) -> bool {
@@ -155,7 +173,7 @@ impl Channel {
             Stream::Plain(_) => {
                 Err(ReadFailure::Garbage("received unencrypted data after SSL request".into()))
             }
-            Stream::Tls(..) | Stream::Unix(_) | Stream::Memory(_) => {
+            Stream::Tls(..) | Stream::Unix(_) | Stream::Memory(_) | Stream::Lent => {
                 Err(ReadFailure::Garbage("invalid SSL request within TLS".into()))
             }
         }
@@ -211,6 +229,9 @@ impl Channel {
 
     /// Sends everything that waits in `out`. Cancel-safe: the next call goes on within the message.
     pub async fn flush(&mut self) -> io::Result<()> {
+        if self.has_reports_ahead() {
+            self.flush_ahead().await?;
+        }
         if self.out.bytes().is_empty() {
             return Ok(());
         }
@@ -259,18 +280,32 @@ impl Channel {
 
     /// The next message, if all of it has arrived.
     pub fn take_frame(&mut self) -> Result<Option<Frame>, ReadFailure> {
-        let frame_bytes = match frontend::frame_bytes(&self.input, self.message_bytes_max)? {
-            Some(frame_bytes) if frame_bytes <= self.input.len() => frame_bytes,
-            Some(frame_bytes) if frame_bytes > KEEP_BYTES => return Ok(self.grow_for(frame_bytes)),
-            _ => return Ok(None),
+        if !self.take_instructions()? {
+            return Ok(None);
+        }
+        let Some(frame_bytes) = frontend::frame_bytes(&self.input, self.message_bytes_max)? else {
+            return Ok(None);
         };
+        let frame = match frame_bytes <= self.input.len() {
+            true => Some(self.split_frame(frame_bytes)),
+            false if frame_bytes > KEEP_BYTES => self.grow_for(frame_bytes),
+            false => None,
+        };
+        if let (Some(proxy), Some(_)) = (&mut self.proxy, &frame) {
+            proxy.position += frame_bytes as u64;
+        }
+        Ok(frame)
+    }
+
+    #[inline]
+    fn split_frame(&mut self, frame_bytes: usize) -> Frame {
         let tag = self.input[0];
         let mut body = self.input.split_to(frame_bytes);
         body.advance(5);
         if frame_bytes > KEEP_BYTES {
             self.input = BytesMut::from(&self.input[..]);
         }
-        Ok(Some(Frame { tag, body: body.freeze(), refusal: None }))
+        Frame { tag, body: body.freeze(), refusal: None }
     }
 
     /// Makes room for more of a long message, or returns its refusal. The buffer grows fourfold up to exactly the message's size, so
@@ -297,12 +332,17 @@ impl Channel {
 
     /// Reads more, into room that is in proportion to what has arrived of the message.
     async fn fill(&mut self) -> Result<(), ReadFailure> {
+        if self.has_reports_ahead() {
+            self.finish_flush().await?;
+            self.flush_ahead().await?;
+        }
         // `grow_for` sizes the buffer for a long message.
         let declared = frontend::frame_bytes(&self.input, self.message_bytes_max).ok().flatten();
         if declared.is_none_or(|bytes| bytes <= KEEP_BYTES)
             || self.input.len() == self.input.capacity()
         {
-            let wanted = self.input.len().max(self.discarding);
+            let least = if self.input.capacity() == 0 { READ_BYTES } else { 0 };
+            let wanted = self.input.len().max(self.discarding).max(least);
             self.input.reserve(wanted.clamp(READ_BYTES / 2, READ_BYTES_MAX));
         }
         let count = self.stream.read_buf(&mut self.input).await?;
@@ -328,6 +368,7 @@ impl AsyncRead for Stream {
             Stream::Tls(stream, _) => Pin::new(stream).poll_read(context, buffer),
             Stream::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
             Stream::Memory(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 }
@@ -343,6 +384,7 @@ impl AsyncWrite for Stream {
             Stream::Tls(stream, _) => Pin::new(stream).poll_write(context, bytes),
             Stream::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
             Stream::Memory(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 
@@ -352,6 +394,7 @@ impl AsyncWrite for Stream {
             Stream::Tls(stream, _) => Pin::new(stream).poll_flush(context),
             Stream::Unix(stream) => Pin::new(stream).poll_flush(context),
             Stream::Memory(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 
@@ -361,6 +404,7 @@ impl AsyncWrite for Stream {
             Stream::Tls(stream, _) => Pin::new(stream).poll_shutdown(context),
             Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Memory(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Lent => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 }

@@ -35,6 +35,8 @@ pub struct WireConfig {
     /// The longest message that carries data; longer ones end the session with 08P01. Other
     /// messages, and all before authentication, have at most 10,000 bytes.
     pub message_bytes_max: usize,
+    /// A proxy with one of these is believed about its clients' addresses and certificates.
+    pub proxy_keys: Vec<String>,
 }
 
 impl Default for WireConfig {
@@ -46,6 +48,7 @@ impl Default for WireConfig {
             connections_max: 1000,
             startup_timeout: Duration::from_secs(60),
             message_bytes_max: crate::outgoing::MESSAGE_BYTES_MAX,
+            proxy_keys: Vec::new(),
         }
     }
 }

@@ -22,10 +22,13 @@ use crate::encoding::convert_texts;
 use crate::extended::Extended;
 use crate::failure::Failure;
 use crate::limits::{Limits, idle};
+use crate::proxied::reports::{Asked, Escort, TICKET_RENEWAL};
 use crate::serve::goodbye;
+use crate::startup::Opened;
 use datum::Datum;
 use frontend::{Formats, Message};
 use futures::FutureExt as _;
+use futures::future::OptionFuture;
 use sql::{
     Answer, ColumnDesc, Measurement, Outcome, Prepared, RowStream, Session, Severity, SqlError,
     Start, TransactionStatus,
@@ -49,6 +52,8 @@ pub struct Connection {
     pub(crate) extended: Extended,
     pub(crate) limits: Limits,
     pub(crate) drain: Drain,
+    /// Set if a proxy can move the session.
+    pub(crate) escort: Option<Box<Escort>>,
 }
 
 /// How a statement ended, before the client is told.
@@ -76,9 +81,10 @@ enum Next {
 }
 
 impl Connection {
-    pub fn new(channel: Channel, session: Box<Session>, drain: Drain) -> Connection {
-        let (extended, limits) = Default::default();
-        Connection { channel, session, extended, limits, drain }
+    pub fn new(channel: Channel, opened: Opened, drain: Drain) -> Connection {
+        let Opened { session, escort, unnamed } = opened;
+        let (extended, limits) = (Extended::with_unnamed(unnamed), Limits::default());
+        Connection { channel, session, extended, limits, drain, escort }
     }
 
     /// Serves the client until one of the two sides has had enough.
@@ -95,6 +101,7 @@ impl Connection {
                 return;
             }
         };
+        self.report_end(failure.as_ref());
         if let Some(Failure::Statement(error)) = &failure {
             self.channel.error(error);
         }
@@ -113,7 +120,9 @@ impl Connection {
         let drain = self.drain.clone();
         let drain_begins = drain.reached(Stage::AwaitPools);
         tokio::pin!(drain_begins);
-        self.ready().await?;
+        let mut renewal =
+            self.escort.is_some().then(|| Box::pin(tokio::time::sleep(TICKET_RENEWAL)));
+        Box::pin(self.begin()).await?;
         let mut idle_since = None;
         loop {
             // Not into a pipeline's unfinished answers.
@@ -121,8 +130,15 @@ impl Connection {
             let may_speak = self.is_idle() && !in_pipeline;
             let is_draining = drain.has_reached(Stage::AwaitPools);
             // Also a client that never pauses between its statements hears of a drain.
-            if is_draining && drain.has_reached(Drain::closing_stage(!may_speak)) {
+            if is_draining
+                && (drain.has_reached(Drain::closing_stage(!may_speak))
+                    || may_speak && self.can_move())
+            {
                 return Err(shutting_down().into());
+            }
+            if renewal.is_some() {
+                // Or each renewal would restart the idle timeouts.
+                idle_since.get_or_insert_with(tokio::time::Instant::now);
             }
             let mut frame = match self.channel.take_frame()? {
                 Some(frame) => frame,
@@ -131,6 +147,11 @@ impl Connection {
                     frame = self.channel.read_frame() => frame?,
                     () = &mut drain_begins, if !is_draining => continue,
                     () = drain.ends_wait(!may_speak), if is_draining => return Err(shutting_down().into()),
+                    Some(()) = OptionFuture::from(renewal.as_mut()), if self.escort.is_some() => {
+                        renewal = Some(Box::pin(tokio::time::sleep(TICKET_RENEWAL)));
+                        self.report_ticket();
+                        continue;
+                    }
                     since = idle(&self.session, idle_since, may_speak) => {
                         let since = since?;
                         self.send_notifications(Some(since)).await?;
@@ -144,6 +165,7 @@ impl Connection {
                 return Err(shutting_down().into());
             }
             idle_since = None;
+            self.note_message(frame.tag);
             if frame.tag != b'S' {
                 self.release_held();
             }
@@ -303,6 +325,7 @@ impl Connection {
         let (mut began, parent) = (Instant::now(), TraceParent::of_sql(sql));
         if let Some((prepared, values)) = self.session.plan_lifted(sql).await? {
             self.session.planned(&prepared, parent, began);
+            self.rehearse(|| Some(Asked::Query));
             let measurement = self.session.start_statement(&prepared, Start::With(&values));
             let ended =
                 trace::within(measurement.span(), self.simple_statement(&prepared, values)).await;
@@ -320,6 +343,7 @@ impl Connection {
                 self.session.begin_implicit();
             }
             let prepared = self.session.plan(statement).await?;
+            self.rehearse(|| (index + 1 == statements.len()).then_some(Asked::Query));
             self.session.planned(&prepared, parent, began);
             let measurement = self.session.start_statement(&prepared, Start::With(&[]));
             let span = measurement.span();
@@ -327,7 +351,10 @@ impl Connection {
                 trace::within(span.clone(), self.simple_statement(&prepared, Vec::new())).await;
             if several && index + 1 == statements.len() && ended.is_ok() {
                 // The commit is part of the last statement's time and trace.
+                self.rehearse_end(Some(ended.as_ref().ok()));
+                let loan = self.channel.lend();
                 let committed = trace::within(span, self.session.end_implicit()).await;
+                drop(loan);
                 let rows = committed.as_ref().map(|()| ended.as_ref().map_or(0, Ended::rows));
                 self.session.finish_statement(&prepared, measurement, rows);
                 committed?;
@@ -408,7 +435,10 @@ impl Connection {
         let ready = if is_cancelled { None } else { rows.next_ready(rows_max) };
         let batch = match ready {
             Some(batch) => batch,
-            None => self.limits.bound(&mut self.session, rows.next(rows_max)).await?,
+            None => {
+                let _loan = self.channel.lend();
+                self.limits.bound(&mut self.session, rows.next(rows_max)).await?
+            }
         };
         let Some(batch) = batch else { return Ok(0) };
         // What was said while they were made comes before them.
@@ -451,6 +481,7 @@ impl Connection {
     pub(crate) fn end_statement(&mut self, ended: &Ended) {
         self.follow_encoding();
         self.send_notices();
+        self.report_statement_end();
         match ended {
             Ended::Complete(tag) => self.channel.out.command_complete(tag),
             Ended::Empty => self.channel.out.empty_query(),
@@ -460,6 +491,8 @@ impl Connection {
     /// For the error of a statement, which may show values that the session's role may not read.
     pub fn send_error(&mut self, mut error: SqlError) {
         self.session.redact(&mut error);
+        self.session.explain_loss(&mut error);
+        self.report_statement_end();
         self.channel.error(&error);
     }
 
@@ -474,7 +507,7 @@ impl Connection {
     }
 
     /// Any message that is answered with ReadyForQuery ends a pipeline, not only Sync.
-    async fn ready(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn ready(&mut self) -> Result<(), Failure> {
         self.end_pipeline().await?;
         self.follow_encoding();
         self.send_notices();
@@ -491,6 +524,7 @@ impl Connection {
             TransactionStatus::InTransaction => {}
         }
         self.extended.in_pipeline = false;
+        self.report_ready();
         self.channel.out.ready_for_query(status);
         self.flush_idle(None).await
     }

@@ -43,7 +43,9 @@ impl Connection {
             match frontend::decode(frame.tag, &frame.body) {
                 Ok(Message::CopyData) => {
                     let data = self.channel.join_copy_data(frame.body);
+                    let loan = self.channel.lend();
                     self.session.copy_write(&mut copy, data).await?;
+                    drop(loan);
                     // LOG_VERBOSITY verbose makes a notice for each skipped row.
                     if core.has_notices() {
                         self.send_notices();
@@ -57,6 +59,7 @@ impl Connection {
                     }
                 }
                 Ok(Message::CopyDone) => {
+                    let _loan = self.channel.lend();
                     let tag = self.session.copy_finish(copy).await?;
                     return Ok(Ended::Complete(tag.into()));
                 }
@@ -85,7 +88,11 @@ impl Connection {
 
     pub(crate) async fn copy_out(&mut self, mut copy: Box<CopyOut>) -> Result<Ended, Failure> {
         self.channel.out.copy_out_response(copy.format, copy.columns);
-        while let Some(mut chunk) = self.limits.bound(&mut self.session, copy.next()).await? {
+        loop {
+            let loan = self.channel.lend();
+            let chunk = self.limits.bound(&mut self.session, copy.next()).await?;
+            drop(loan);
+            let Some(mut chunk) = chunk else { break };
             let long = chunk.take_long_end();
             for message in chunk.messages() {
                 let written = self.channel.out.copy_data(message);

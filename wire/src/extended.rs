@@ -11,6 +11,7 @@ use crate::channel::Frame;
 use crate::connection::{Connection, Ended};
 use crate::failure::Failure;
 use crate::pipeline::Held;
+use crate::proxied::reports::Asked;
 use crate::rows;
 use datum::SqlType;
 use frontend::{Bind, Formats, Message, Target};
@@ -36,6 +37,10 @@ pub(crate) struct Extended {
 }
 
 impl Extended {
+    pub(crate) fn with_unnamed(unnamed_statement: Option<Arc<Prepared>>) -> Self {
+        Self { unnamed_statement, ..Self::default() }
+    }
+
     /// A simple query destroys the unnamed statement and the unnamed portal.
     pub(crate) fn forget_unnamed(&mut self) {
         self.unnamed_statement = None;
@@ -47,7 +52,10 @@ impl Connection {
     /// Answers a message between Parse and Sync if nothing has to be waited for. `None`: it is
     /// another one, or there is something wrong with it.
     pub(crate) fn answer_at_once(&mut self, frame: &Frame) -> Option<Result<(), Failure>> {
-        if self.extended.skipping || !matches!(frame.tag, b'B' | b'D' | b'E') {
+        if self.extended.skipping
+            || !matches!(frame.tag, b'B' | b'D' | b'E')
+            || self.session.statements().has_dormant() && frame.tag != b'E'
+        {
             return None;
         }
         let answered = match frontend::decode(frame.tag, &frame.body).ok()? {
@@ -115,6 +123,7 @@ impl Connection {
                 self.parse(name, sql, &types).await
             }
             Message::Bind(bind) => {
+                self.session.revive_statement(bind.statement).await?;
                 let mut bound = self.bind(&bind);
                 // Another node may just have added the label that a parameter has.
                 if bound.is_err()
@@ -126,6 +135,9 @@ impl Connection {
                 bound.inspect_err(|_| self.session.fail())
             }
             Message::Describe { target, name } => {
+                if target == Target::Statement {
+                    self.session.revive_statement(name).await?;
+                }
                 self.describe(target, name).inspect_err(|_| self.session.fail())
             }
             Message::Execute { portal, rows_max } => self.execute(portal, rows_max).await,
@@ -157,6 +169,7 @@ impl Connection {
             self.extended.unnamed_statement = Some(prepared);
         } else {
             self.session.store_prepared(name, prepared)?;
+            self.report_state();
         }
         self.channel.out.parse_complete();
         Ok(())
@@ -236,7 +249,10 @@ impl Connection {
     fn close(&mut self, target: Target, name: &str) {
         match (target, name) {
             (Target::Statement, "") => self.extended.unnamed_statement = None,
-            (Target::Statement, name) => self.session.statements_mut().close(name),
+            (Target::Statement, name) => {
+                self.session.statements_mut().close(name);
+                self.report_state();
+            }
             (Target::Portal, "") => self.extended.unnamed_portal = None,
             (Target::Portal, name) => drop(self.session.portals_mut().close(name)),
         }
@@ -273,7 +289,10 @@ impl Connection {
     pub(crate) fn end_execute(&mut self, ended: Option<&Ended>) {
         match ended {
             Some(ended) => self.end_statement(ended),
-            None => self.channel.out.portal_suspended(),
+            None => {
+                self.report_statement_end();
+                self.channel.out.portal_suspended();
+            }
         }
     }
 
@@ -336,6 +355,9 @@ impl Connection {
         let formats = Formats::from_bytes(&portal.formats);
         let (columns, mut rows) = match std::mem::replace(&mut portal.run, Run::Done) {
             Run::Ready(values) => {
+                self.rehearse(|| {
+                    Some(Asked::Execute { formats: portal.formats.clone(), rows_max })
+                });
                 let (session, prepared) = (&mut self.session, &portal.prepared);
                 let core = prepared.reports_progress().then(|| session.core().clone());
                 let executing = async {
@@ -373,7 +395,9 @@ impl Connection {
                 portal.run = Run::rows(columns, rows);
                 return Ok(None);
             }
+            let loan = self.channel.lend();
             self.session.refill(&mut rows, wanted).await?;
+            drop(loan);
             match self.send_rows(&columns, &mut rows, formats, wanted).await? {
                 0 => break,
                 count => sent += count,

@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::failure::Failure;
+use crate::proxied::reports::Asked;
 use crate::rows;
 use datum::Datum;
 use frontend::{Bind, Formats};
@@ -46,6 +47,8 @@ impl Connection {
         format: Formats<'_>,
     ) -> Result<(), Failure> {
         self.limits.statement_begins(&self.session);
+        self.rehearse(|| Some(Asked::FunctionCall { formats: format.as_bytes().into() }));
+        let loan = self.channel.lend();
         let Outcome::Rows { columns, mut rows } = self.session.execute(prepared, values).await?
         else {
             return Err(SqlError::internal("a function call has no result").into());
@@ -54,8 +57,10 @@ impl Connection {
         while let Some(batch) = self.limits.bound(&mut self.session, rows.next(1)).await? {
             result = batch.into_iter().next().unwrap_or(result);
         }
+        drop(loan);
         self.follow_encoding();
         self.send_notices();
+        self.report_statement_end();
         let written = self.channel.out.function_result(&result, &columns, format, &self.session);
         self.note(written)
     }

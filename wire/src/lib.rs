@@ -14,6 +14,8 @@
 //! sending.rs      waiting for a client that does not read
 //! outgoing.rs     the server's messages; rows.rs  rows and parameters in text and binary form
 //! encoding.rs     clients that do not speak UTF-8
+//! proxy/          `shanghai proxy`, which moves sessions between nodes
+//! proxied/        a node's side of that; proxy_protocol.rs  their messages
 //! scram.rs config.rs limits.rs failure.rs
 //! ```
 //!
@@ -42,6 +44,9 @@ mod limits;
 mod listeners;
 mod outgoing;
 mod pipeline;
+mod proxied;
+pub mod proxy;
+mod proxy_protocol;
 mod replication;
 mod rows;
 mod scram;

@@ -24,6 +24,11 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
+    /// An empty buffer for the same client.
+    pub(crate) fn blank(&self) -> Self {
+        Self { encoding: self.encoding, ..Self::default() }
+    }
+
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
     }

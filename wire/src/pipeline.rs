@@ -73,7 +73,13 @@ impl Connection {
     }
 
     async fn commit_pipeline(&mut self) -> Result<(), Failure> {
-        let Err(error) = self.session.end_implicit().await else {
+        let held = self.extended.held.take();
+        self.rehearse_end(held.as_ref().map(|held| held.ended.as_ref()));
+        self.extended.held = held;
+        let loan = self.channel.lend();
+        let committed = self.session.end_implicit().await;
+        drop(loan);
+        let Err(error) = committed else {
             self.release_held();
             return Ok(());
         };

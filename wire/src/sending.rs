@@ -65,11 +65,15 @@ impl Connection {
         since: Option<Instant>,
     ) -> Result<(), Failure> {
         while let Some(notification) = self.session.next_notification()? {
-            self.channel.out.notification(&notification);
+            match self.escort {
+                Some(_) => self.report_notification(&notification),
+                None => self.channel.out.notification(&notification),
+            }
             if self.channel.is_full() {
                 self.flush_idle(since).await?;
             }
         }
+        self.report_queue_place();
         Ok(())
     }
 }
@@ -95,12 +99,14 @@ pub(crate) async fn with_progress<T>(
     core: Option<std::sync::Arc<sql::SessionCore>>,
     statement: impl Future<Output = T>,
 ) -> T {
+    let mut loan = channel.lend();
     let Some(core) = core else { return statement.await };
     // A client that is gone ends the sending, and not the statement.
     let sending = Box::pin(async {
         loop {
-            core.next_notices().await.iter().for_each(|notice| channel.out.notice(notice));
-            if channel.flush().await.is_err() {
+            let notices = core.next_notices().await;
+            loan.with(|channel| notices.iter().for_each(|notice| channel.out.notice(notice)));
+            if loan.flush().await.is_err() {
                 break;
             }
         }

@@ -158,16 +158,22 @@ async fn client(
         () = drain.ends_wait(false) => return,
     };
     match entry {
-        Ok(Entry::Ready(mut channel, session)) => {
+        Ok(Entry::Ready(mut channel, opened)) => {
             channel.count_in(door.sql.metrics());
             tracing::debug!(%peer, "session begins");
-            let core = session.core().clone();
-            let conversation = Box::pin(Connection::new(channel, session, drain).run());
+            let core = opened.session.core().clone();
+            let conversation = Box::pin(Connection::new(channel, opened, drain).run());
             // In this order, or a simulated session that blocks would leave its limit to the thread's other tasks.
             let conversation = core.count_round_trips(sql::supervised(conversation));
             core.limit_waits(conversation).await;
             tracing::debug!(%peer, "session ended");
         }
+        // It has not logged in, so it stays no longer than a login may take. The proxy then connects again.
+        Ok(Entry::Watch(mut channel)) => tokio::select! {
+            biased;
+            () = drain.reached(Stage::AwaitPools) => {}
+            _ = timeout(door.config.startup_timeout, door.answer_pings(&mut channel)) => {}
+        },
         Ok(Entry::Nobody) => {}
         Ok(Entry::Refused(mut channel, error)) => {
             channel.count_in(door.sql.metrics());
@@ -190,11 +196,14 @@ async fn refusal(door: Arc<Door>, stream: Stream, peer: Peer, permit: OwnedSemap
             channel.count_in(door.sql.metrics());
             refuse(channel, &error).await;
         }
+        Ok(Entry::Watch(mut channel)) => {
+            let _ = timeout(REFUSAL_TIMEOUT, door.answer_pings(&mut channel)).await;
+        }
         Ok(Entry::Ready(..) | Entry::Nobody) | Err(_) => {}
     }
 }
 
-async fn refuse(mut channel: Channel, error: &SqlError) {
+pub(crate) async fn refuse(mut channel: Channel, error: &SqlError) {
     channel.error(error);
     goodbye(channel).await;
 }
@@ -204,7 +213,7 @@ pub(crate) async fn goodbye(channel: Channel) {
 }
 
 /// No waiting for more to send; a peer whose machine is gone is noticed, and its locks come free.
-fn prepare_socket(stream: &TcpStream) -> io::Result<()> {
+pub(crate) fn prepare_socket(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let keepalive = socket2::TcpKeepalive::new()
         .with_time(Duration::from_secs(60))

@@ -14,17 +14,21 @@
 //! Nothing here allocates by what a stranger announces: packets and messages are at most 10,000
 //! bytes, and the whole of it ends at `startup_timeout` (in `serve.rs`).
 
+use crate::authentication::Applicant;
 use crate::channel::{Channel, ReadFailure, Stream};
 use crate::config::WireConfig;
 use crate::failure::Failure;
 use crate::listeners::Peer;
 use crate::outgoing::Outgoing;
-use bytes::BytesMut;
+use crate::proxied::permits::Desk;
+use crate::proxied::reports::Escort;
+use crate::proxy_protocol::{self, Client, Opening, Report};
+use bytes::{Bytes, BytesMut};
 use frontend::{Malformed, StartupPacket, decode_startup};
 use pgwire::messages::startup::{
     Authentication as Answer, BackendKeyData, NegotiateProtocolVersion, SecretKey,
 };
-use sql::{ConnectParams, Session, SqlError};
+use sql::{ConnectParams, Prepared, ProxiedLogin, Session, SqlError};
 use std::sync::Arc;
 use tls::{Presented, ServerTls};
 
@@ -39,30 +43,49 @@ pub struct Door {
 
 /// How a start-up went.
 pub enum Entry {
-    Ready(Channel, Box<Session>),
+    Ready(Channel, Opened),
+    /// A proxy's pings follow.
+    Watch(Channel),
     /// Nothing more to do: a cancel request was served, or the client has left.
     Nobody,
     /// The client is still there and is owed an error.
     Refused(Channel, SqlError),
 }
 
+/// A session, and what its connection starts with.
+pub struct Opened {
+    pub session: Box<Session>,
+    pub(crate) escort: Option<Box<Escort>>,
+    pub unnamed: Option<Arc<Prepared>>,
+}
+
 /// Reads a client's startup message in order to refuse it. `None` if no client is left to be told.
 pub async fn hear_out(stream: Stream, peer: Peer, tls: &ServerTls) -> Option<Channel> {
-    let mut channel = open_channel(stream, Some(tls), false).await.ok()?;
+    let (channel, packet) = read_request(stream, peer, Some(tls), false).await?;
+    (!matches!(decode_startup(&packet), Ok(StartupPacket::Cancel { .. }))).then_some(channel)
+}
+
+/// Answers requests for encryption, and returns the first other packet.
+pub(crate) async fn read_request(
+    stream: Stream,
+    peer: Peer,
+    tls: Option<&ServerTls>,
+    asks_for_certificate: bool,
+) -> Option<(Channel, Bytes)> {
+    let mut channel = open_channel(stream, tls, asks_for_certificate).await.ok()?;
     loop {
         let packet = channel.read_startup().await.ok()?;
-        match decode_startup(&packet) {
-            Ok(StartupPacket::Ssl) if channel.is_tcp_in_clear() => {
+        match (decode_startup(&packet), tls) {
+            (Ok(StartupPacket::Ssl), Some(tls)) if channel.is_tcp_in_clear() => {
                 channel.out.negotiation(b'S');
                 channel.flush().await.ok()?;
-                channel = accept_tls(channel, tls.current(), peer, false).await?;
+                channel = accept_tls(channel, tls.current(), peer, asks_for_certificate).await?;
             }
-            Ok(StartupPacket::Ssl | StartupPacket::GssEncryption) => {
+            (Ok(StartupPacket::Ssl | StartupPacket::GssEncryption), _) => {
                 channel.out.negotiation(b'N');
                 channel.flush().await.ok()?;
             }
-            Ok(StartupPacket::Cancel { .. }) => return None,
-            _ => return Some(channel),
+            _ => return Some((channel, packet)),
         }
     }
 }
@@ -127,35 +150,55 @@ impl Door {
                     return Entry::Nobody;
                 }
             };
-        let startup = match self.negotiate(&mut channel).await {
-            Ok(Request::Startup(startup)) => startup,
+        let mut request = self.negotiate(&mut channel).await;
+        if let Ok(Request::Tls(presented)) = request {
+            let accepted = accept_tls(channel, presented, peer, asks_for_certificate).await;
+            let Some(encrypted) = accepted else { return Entry::Nobody };
+            channel = encrypted;
+            request = self.negotiate(&mut channel).await;
+        }
+        let opened = match request {
             Ok(Request::Cancel { pid, secret }) => {
                 self.sql.cancel(pid, secret).await;
                 return Entry::Nobody;
             }
-            Ok(Request::Tls(acceptor)) => {
-                return match accept_tls(channel, acceptor, peer, asks_for_certificate).await {
-                    Some(channel) => self.enter_within_tls(channel, peer, full).await,
-                    None => Entry::Nobody,
+            Ok(Request::Tls(_)) => Err(protocol_violation("SSL request within TLS").into()),
+            Ok(Request::Proxy(Opening::Watch)) => return Entry::Watch(channel),
+            Ok(Request::Startup(_) | Request::Proxy(_)) if full => Err(too_many_clients().into()),
+            Ok(Request::Startup(startup)) => {
+                let applicant = Applicant::on(&channel, peer);
+                self.open_session(&mut channel, startup, &applicant, false).await
+            }
+            Ok(Request::Proxy(Opening::Login { client, proof })) => {
+                Box::pin(self.open_behind_proxy(&mut channel, peer, client, proof)).await
+            }
+            Ok(Request::Proxy(Opening::Resume { ticket, token, point })) => {
+                let resuming = async {
+                    self.check_encryption(&Applicant::on(&channel, peer))?;
+                    self.resume(&mut channel, &ticket, &token, point.as_ref()).await
                 };
+                Box::pin(resuming).await
             }
-            Err(failure) => return refused(channel, failure, peer),
+            Err(failure) => Err(failure),
         };
-        self.admit(channel, startup, peer, full).await
-    }
-
-    async fn enter_within_tls(&self, mut channel: Channel, peer: Peer, full: bool) -> Entry {
-        match self.negotiate(&mut channel).await {
-            Ok(Request::Startup(startup)) => self.admit(channel, startup, peer, full).await,
-            Ok(Request::Cancel { pid, secret }) => {
-                self.sql.cancel(pid, secret).await;
-                Entry::Nobody
-            }
-            Ok(Request::Tls(_)) => {
-                refused(channel, protocol_violation("SSL request within TLS").into(), peer)
-            }
+        match opened {
+            Ok(opened) => Entry::Ready(channel, opened),
             Err(failure) => refused(channel, failure, peer),
         }
+    }
+
+    async fn open_behind_proxy(
+        &self,
+        channel: &mut Channel,
+        peer: Peer,
+        client: Client,
+        proof: Option<[u8; 32]>,
+    ) -> Result<Opened, Failure> {
+        let Request::Startup(startup) = self.negotiate(channel).await? else {
+            return Err(proxy_protocol::unexpected().into());
+        };
+        let applicant = self.applicant_behind_proxy(channel, peer, client, proof)?;
+        self.open_session(channel, startup, &applicant, true).await
     }
 
     /// Answers encryption requests until the client says what it came for.
@@ -163,6 +206,10 @@ impl Door {
         let (mut asked_tls, mut asked_gss) = (false, false);
         loop {
             let packet = channel.read_startup().await?;
+            if let Some(opening) = Opening::read(&packet) {
+                self.require_proxy_support()?;
+                return Ok(Request::Proxy(opening?));
+            }
             match decode_startup(&packet).map_err(malformed)? {
                 StartupPacket::Ssl if !asked_tls => {
                     asked_tls = true;
@@ -209,34 +256,25 @@ impl Door {
         }
     }
 
-    async fn admit(&self, mut channel: Channel, startup: Startup, peer: Peer, full: bool) -> Entry {
-        if full {
-            return Entry::Refused(channel, too_many_clients());
-        }
-        match self.open_session(&mut channel, startup, peer).await {
-            Ok(session) => Entry::Ready(channel, Box::new(session)),
-            Err(failure) => refused(channel, failure, peer),
-        }
-    }
-
     async fn open_session(
         &self,
         channel: &mut Channel,
         startup: Startup,
-        peer: Peer,
-    ) -> Result<Session, Failure> {
-        let params = startup.into_params(peer)?;
-        let user = params.user.clone();
-        let session = self.log_in(channel, params, peer).await;
+        applicant: &Applicant,
+        is_proxied: bool,
+    ) -> Result<Opened, Failure> {
+        let peer = applicant.peer;
+        let mut params = startup.into_params(peer)?;
+        let session = self.log_in(channel, &mut params, applicant).await;
         match &session {
-            Ok(_) => self.sql.audit_login(&user, &peer.to_string(), None),
+            Ok(_) => self.sql.audit_login(&params.user, &peer.to_string(), None),
             Err(Failure::Statement(error)) => {
-                self.sql.audit_login(&user, &peer.to_string(), Some(&error.message))
+                self.sql.audit_login(&params.user, &peer.to_string(), Some(&error.message))
             }
             // As psql does before it asks for the password.
             Err(Failure::Gone(_)) => {}
         }
-        let session = session?;
+        let mut session = Box::new(session?);
         channel.authenticated(self.config.message_bytes_max);
         let out = &mut channel.out;
         out.encoding = session.client_encoding();
@@ -246,25 +284,42 @@ impl Door {
         }
         let (pid, secret) = session.backend_key();
         pgwire_message(out, &BackendKeyData::new(pid, SecretKey::I32(secret)))?;
-        Ok(session)
+        if is_proxied {
+            Report::DiscoveryPass(self.sql.discovery_pass()).write(&mut out.bytes);
+        }
+        // A replication connection gets no ticket, and its proxy only forwards its bytes.
+        let escort = (is_proxied && !params.is_for_replication).then(|| {
+            let (desk, login) =
+                (Arc::<Desk>::default(), ProxiedLogin { params, is_tls: !applicant.is_in_clear });
+            session.attach_proxy(desk.clone());
+            channel.serve_proxy(desk, 0);
+            if let Some(ticket) = session.ticket(&login) {
+                Report::Ticket(ticket).write(&mut channel.out.bytes);
+            }
+            Escort::new(login, None)
+        });
+        Ok(Opened { session, escort, unnamed: None })
     }
 
     async fn log_in(
         &self,
         channel: &mut Channel,
-        mut params: ConnectParams,
-        peer: Peer,
+        params: &mut ConnectParams,
+        applicant: &Applicant,
     ) -> Result<Session, Failure> {
-        if channel.is_tcp_in_clear()
-            && peer.0.is_some_and(|peer| self.config.require_tls.applies_to(peer.ip()))
+        self.check_encryption(applicant)?;
+        Box::pin(self.authenticate(channel, params, applicant)).await?;
+        Ok(self.sql.connect(params.clone()).await?)
+    }
+
+    fn check_encryption(&self, applicant: &Applicant) -> Result<(), SqlError> {
+        if applicant.is_in_clear
+            && applicant.peer.0.is_some_and(|peer| self.config.require_tls.applies_to(peer.ip()))
         {
             let error = SqlError::fatal("28000", "this node accepts only connections with TLS");
-            return Err(error
-                .with_hint("Connect with sslmode=require or sslmode=verify-full.")
-                .into());
+            return Err(error.with_hint("Connect with sslmode=require or sslmode=verify-full."));
         }
-        Box::pin(self.authenticate(channel, &mut params, peer)).await?;
-        Ok(self.sql.connect(params).await?)
+        Ok(())
     }
 }
 
@@ -272,6 +327,7 @@ enum Request {
     Startup(Startup),
     Cancel { pid: i32, secret: i32 },
     Tls(Arc<Presented>),
+    Proxy(Opening),
 }
 
 /// A StartupMessage.

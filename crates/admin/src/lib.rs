@@ -8,6 +8,7 @@
 //! log_outline.rs  the recent log without its text
 //! metrics.rs   what /metrics exports
 //! otlp.rs      exports traces to an OpenTelemetry collector
+//! proxy_port.rs  the HTTP port of `shanghai proxy`
 //! logging.rs   structured logs on standard error
 //! memory.rs    how much memory the machine or the container allows
 //! ../dashboard/  the dashboard's HTML, CSS and JavaScript, embedded in the binary
@@ -24,6 +25,7 @@ pub mod memory;
 mod metrics;
 mod node;
 pub mod otlp;
+pub mod proxy_port;
 pub mod status;
 
 pub use self::node::Node;

@@ -126,7 +126,7 @@ impl Descriptors {
 
 /// Returns the soft limit that holds afterwards.
 #[allow(unsafe_code)]
-fn raise_descriptor_limit() -> io::Result<usize> {
+pub fn raise_descriptor_limit() -> io::Result<usize> {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: getrlimit(2) writes only the structure that it is given.
     if unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) } != 0 {

@@ -3,7 +3,7 @@
 
 mod security;
 
-pub use security::{INITIAL_PASSWORD, InitialPassword, NodeCredentials};
+pub use security::{INITIAL_PASSWORD, InitialPassword, NodeCredentials, host_of};
 
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
@@ -56,6 +56,9 @@ pub struct Options {
     /// File with the secret that all nodes share, from `shanghai secret new`; two while it is replaced
     #[arg(long, env = "SHANGHAI_CLUSTER_SECRET_FILE", value_name = "FILE")]
     pub cluster_secret_file: Option<PathBuf>,
+    /// File with a key that lets `shanghai proxy` report its clients' addresses and certificates; two while it is replaced
+    #[arg(long, env = "SHANGHAI_PROXY_KEY_FILE", value_name = "FILE")]
+    pub proxy_key_file: Option<PathBuf>,
     /// In place of a secret: PEM file with the authority of the nodes' certificates
     #[arg(long, env = "SHANGHAI_RPC_CA", value_name = "FILE")]
     pub rpc_ca: Option<PathBuf>,
@@ -157,6 +160,7 @@ pub struct Config {
     pub auth: Option<Authentication>,
     pub initial_password: Option<InitialPassword>,
     pub credentials: Option<NodeCredentials>,
+    pub proxy_key_file: Option<PathBuf>,
     pub key_source: Option<encryption::KeySource>,
     pub rpc_names: Vec<String>,
     pub tls: Option<(PathBuf, PathBuf)>,
@@ -253,6 +257,7 @@ impl Config {
                 Some(false) | None => Requirement::None,
             },
             credentials,
+            proxy_key_file: options.proxy_key_file,
             tls,
             tls_names,
             rpc_names: options.rpc_names,
@@ -371,6 +376,7 @@ impl Options {
                 self.ignore_cluster
             },
             cluster_secret_file: self.cluster_secret_file.or(other.cluster_secret_file),
+            proxy_key_file: self.proxy_key_file.or(other.proxy_key_file),
             encryption_key_file: self.encryption_key_file.or(other.encryption_key_file),
             encryption_key_command: self.encryption_key_command.or(other.encryption_key_command),
             rpc_ca: self.rpc_ca.or(other.rpc_ca),

@@ -4,6 +4,7 @@ use crate::config::{Config, InitialPassword, NodeCredentials};
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use std::io::{Read, Write};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tls::{Authority, NodeSource, NodeTls, ServerSource, ServerTls};
@@ -47,6 +48,8 @@ pub struct Credentials {
     /// `None`: traffic between nodes is in clear text.
     pub node: Option<Arc<NodeTls>>,
     pub server: Arc<ServerTls>,
+    /// Those of `--proxy-key-file`, and the cluster's secrets.
+    pub proxy_keys: Vec<String>,
 }
 
 impl Credentials {
@@ -58,7 +61,7 @@ impl Credentials {
             (Some((certificate, key)), _) => ServerSource::Files { certificate, key },
             (None, Some(NodeSource::Issued(authorities))) => ServerSource::Issued {
                 authority: authorities[0].clone(),
-                names: server_names(config),
+                names: server_names(&config.tls_names, &[config.sql_addr, config.http_addr]),
             },
             (None, _) => ServerSource::SelfSigned { directory: config.data_dir.clone() },
         };
@@ -67,7 +70,17 @@ impl Credentials {
                 "every certificate of --rpc-ca admits its holder as a node: set --rpc-names"
             );
         }
+        let mut proxy_keys = config
+            .proxy_key_file
+            .as_deref()
+            .map(tls::read_secrets)
+            .transpose()?
+            .unwrap_or_default();
+        if let Some(NodeCredentials::Secret(file)) = &config.credentials {
+            proxy_keys.extend(tls::read_secrets(file)?);
+        }
         Ok(Self {
+            proxy_keys,
             node: node
                 .map(|source| NodeTls::new(source)?.with_names(&config.rpc_names))
                 .transpose()?
@@ -109,11 +122,11 @@ pub fn node_source(credentials: &NodeCredentials) -> Result<NodeSource> {
     })
 }
 
-/// The names and addresses by which clients may reach this node.
-fn server_names(config: &Config) -> Vec<String> {
+/// The names and addresses by which clients may reach this process.
+pub fn server_names(given: &[String], listeners: &[SocketAddr]) -> Vec<String> {
     let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let listeners = [config.sql_addr, config.http_addr].map(|address| address.ip());
-    let mut names: Vec<String> = config.tls_names.clone();
+    let listeners: Vec<_> = listeners.iter().map(SocketAddr::ip).collect();
+    let mut names = given.to_vec();
     names.extend(["localhost", "127.0.0.1", "::1", machine.trim()].map(str::to_owned));
     names.extend(
         listeners.iter().filter(|address| !address.is_unspecified()).map(ToString::to_string),

@@ -1,4 +1,4 @@
-//! `shanghai demo`: three nodes on this machine, with sample data, in a temporary directory.
+//! `shanghai demo`: three nodes and a proxy on this machine, with sample data, in a temporary directory.
 //!
 //! The nodes are child processes, so that one can be killed to see the others go on.
 
@@ -43,8 +43,11 @@ pub fn run(options: &Options) -> Result<()> {
         rpc: base + 34 + 10 * at,
         http: base + 80 + at,
     });
+    let proxy_port = base + 33;
     // Otherwise the sample data could go to another server.
-    for port in ports.iter().flat_map(|ports| [ports.sql, ports.rpc, ports.http]) {
+    for port in
+        ports.iter().flat_map(|ports| [ports.sql, ports.rpc, ports.http]).chain([proxy_port])
+    {
         TcpListener::bind((Ipv4Addr::LOCALHOST, port))
             .with_context(|| format!("port {port} (--base-port chooses others)"))?;
     }
@@ -58,7 +61,7 @@ pub fn run(options: &Options) -> Result<()> {
         ];
         let mut nodes = Vec::new();
         let outcome = tokio::select! {
-            failed = serve(&ports, directory.path(), &mut nodes) => failed,
+            failed = serve(&ports, proxy_port, directory.path(), &mut nodes) => failed,
             _ = interrupt.recv() => Ok(()),
             _ = terminate.recv() => Ok(()),
             _ = hangup.recv() => Ok(()),
@@ -72,7 +75,12 @@ pub fn run(options: &Options) -> Result<()> {
 }
 
 /// Returns only if it fails.
-async fn serve(ports: &[Ports; 3], directory: &Path, nodes: &mut Vec<Child>) -> Result<()> {
+async fn serve(
+    ports: &[Ports; 3],
+    proxy_port: u16,
+    directory: &Path,
+    nodes: &mut Vec<Child>,
+) -> Result<()> {
     println!("Starting three nodes in {} ...", directory.display());
     let join = ports.each_ref().map(|ports| address(ports.rpc)).join(",");
     for (number, ports) in (1..).zip(ports) {
@@ -84,6 +92,8 @@ async fn serve(ports: &[Ports; 3], directory: &Path, nodes: &mut Vec<Child>) -> 
         });
         bail!("{error:#}\n{}", logs.collect::<String>());
     }
+    nodes.push(start_proxy(ports, proxy_port, directory)?);
+    connect(proxy_port, "shanghai").await?;
     println!("\nConnect to any of them:");
     for (node, ports) in nodes.iter().zip(ports) {
         println!(
@@ -92,6 +102,8 @@ async fn serve(ports: &[Ports; 3], directory: &Path, nodes: &mut Vec<Child>) -> 
             node.id().unwrap_or(0)
         );
     }
+    println!("\nA session through the proxy survives the loss of its node:");
+    println!("    psql -h 127.0.0.1 -p {proxy_port} -U shanghai");
     println!("\nThe database chinook has a sample music store:");
     println!(
         "    psql -h 127.0.0.1 -p {} -U shanghai -d chinook -c 'SELECT title FROM album LIMIT 3'",
@@ -109,7 +121,8 @@ fn address(port: u16) -> String {
     format!("{}:{port}", Ipv4Addr::LOCALHOST)
 }
 
-fn start_node(ports: &Ports, join: &str, data_dir: &Path) -> Result<Child> {
+/// This binary, with its standard error in `log`.
+fn subprocess(log: &Path) -> Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     // They are meant for a real node on this machine.
     for (name, _) in
@@ -118,6 +131,24 @@ fn start_node(ports: &Ports, join: &str, data_dir: &Path) -> Result<Child> {
         command.env_remove(name);
     }
     command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(File::create(log)?)
+        .kill_on_drop(true);
+    Ok(command)
+}
+
+fn start_proxy(nodes: &[Ports; 3], port: u16, directory: &Path) -> Result<Child> {
+    let nodes = nodes.each_ref().map(|ports| address(ports.sql)).join(",");
+    subprocess(&directory.join("proxy.log"))?
+        .args(["proxy", "--nodes", &nodes, "--sql-addr", &address(port)])
+        .env("TMPDIR", directory)
+        .spawn()
+        .context("starting the proxy")
+}
+
+fn start_node(ports: &Ports, join: &str, data_dir: &Path) -> Result<Child> {
+    subprocess(&data_dir.with_extension("log"))?
         .args([
             "start",
             "--join",
@@ -135,11 +166,8 @@ fn start_node(ports: &Ports, join: &str, data_dir: &Path) -> Result<Child> {
             "--data-dir",
         ])
         .arg(data_dir)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(File::create(data_dir.with_extension("log"))?)
-        .kill_on_drop(true);
-    command.spawn().context("starting a node")
+        .spawn()
+        .context("starting a node")
 }
 
 async fn load_sample(ports: &[Ports; 3]) -> Result<()> {

@@ -8,6 +8,7 @@
 //! budget.rs     memory and file descriptors, divided between their users
 //! credentials.rs  secrets and certificates
 //! encryption_keys.rs  the keys of the data directory and of backups, and their rotation
+//! proxy.rs      one address for a cluster, behind which sessions outlive their nodes
 //! demo.rs       three nodes with sample data
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
@@ -37,6 +38,7 @@ mod host;
 mod memory_gauge;
 mod migrate;
 mod operator;
+mod proxy;
 mod recover;
 mod serve;
 mod shutdown;
@@ -66,6 +68,8 @@ struct Cli {
 enum Command {
     /// Starts a node
     Start(config::Options),
+    /// Gives applications one address, and keeps their sessions and transactions when a node fails
+    Proxy(proxy::Options),
     /// Moves everything off a node, which then can be stopped for good
     Decommission(decommission::Order),
     /// Makes the surviving nodes a cluster again, when a majority is gone for good
@@ -94,6 +98,7 @@ enum Command {
 fn main() -> ExitCode {
     let outcome = match Cli::parse().command {
         Command::Start(options) => start(options),
+        Command::Proxy(options) => proxy::run(&options),
         Command::Decommission(order) => operator::block_on(decommission::run(order)),
         Command::Recover(options) => operator::block_on(recover::run(options)),
         Command::Backup(command) => operator::block_on(backups::run(command)),

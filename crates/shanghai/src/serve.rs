@@ -110,6 +110,7 @@ async fn serve(
         tls: Some(credentials.server),
         require_tls: config.require_tls,
         connections_max: budget.descriptors.clients_max,
+        proxy_keys: credentials.proxy_keys,
         ..WireConfig::default()
     };
     let drain = Drain::default();
@@ -194,7 +195,7 @@ fn absolute(path: &std::path::Path) -> std::path::PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
-async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
+pub async fn bind(flag: &str, address: SocketAddr) -> Result<TcpListener> {
     TcpListener::bind(address).await.with_context(|| format!("{flag} {address}"))
 }
 

@@ -4,7 +4,7 @@ use prometheus::{HistogramOpts, Opts};
 
 pub use prometheus::core::Collector;
 pub use prometheus::proto::MetricFamily;
-pub use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec};
+pub use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec};
 
 /// The upper bounds of every latency histogram, in seconds.
 pub const LATENCY_BOUNDS: [f64; 21] = [
@@ -28,6 +28,10 @@ pub fn latency_by(name: &'static str, help: &'static str, labels: &[&'static str
 
 pub fn counter(name: &'static str, help: &'static str) -> IntCounter {
     IntCounter::new(name, help).expect(VALID)
+}
+
+pub fn gauge_by(name: &'static str, help: &'static str, labels: &[&'static str]) -> IntGaugeVec {
+    IntGaugeVec::new(Opts::new(name, help), labels).expect(VALID)
 }
 
 pub fn counter_by(

@@ -31,7 +31,7 @@ pub use client::{ClientTls, ConnectError, Handshake, Verification, connect_with_
 pub use client_certificates::ClientAuthorities;
 pub use nodes::{NodeSource, NodeTls};
 pub use rustls_pki_types::CertificateDer;
-pub use secret::{new_secret, read_authorities};
+pub use secret::{new_secret, read_authorities, read_secrets};
 pub use server::{Presented, Requirement, ServerSource, ServerTls};
 pub use tokio_rustls::{
     TlsAcceptor, client::TlsStream as ClientStream, server::TlsStream as ServerStream,

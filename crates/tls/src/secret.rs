@@ -32,6 +32,12 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 /// # Errors
 /// The file is unreadable, has no secret or more than two, or has a weak one. No error shows a secret.
 pub fn read_authorities(path: &Path) -> Result<Vec<Authority>> {
+    read_secrets(path)?.iter().map(|secret| Authority::derive(secret)).collect()
+}
+
+/// # Errors
+/// As [`read_authorities`].
+pub fn read_secrets(path: &Path) -> Result<Vec<String>> {
     let failed = |cause| file_error(path, cause);
     let (file, mut text) = (File::open(path).map_err(failed)?, String::new());
     let is_public = file.metadata().map_err(failed)?.permissions().mode() & 0o004 != 0;
@@ -49,9 +55,9 @@ pub fn read_authorities(path: &Path) -> Result<Vec<Authority>> {
         ));
     }
     if is_public {
-        tracing::warn!(file = %path.display(), "every user of this machine can read the cluster secret: chmod o-r it");
+        tracing::warn!(file = %path.display(), "every user of this machine can read this secret: chmod o-r it");
     }
-    secrets.into_iter().map(Authority::derive).collect()
+    Ok(secrets.into_iter().map(str::to_owned).collect())
 }
 
 /// Any client can get a certificate that the authority has signed, and test guesses against it. So the secret must be

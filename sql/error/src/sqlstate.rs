@@ -7,6 +7,7 @@ pub const PRIVILEGE_NOT_REVOKED: &str = "01006";
 pub const PRIVILEGE_NOT_GRANTED: &str = "01007";
 
 pub const CONNECTION_FAILURE: &str = "08006";
+pub const TRANSACTION_RESOLUTION_UNKNOWN: &str = "08007";
 pub const PROTOCOL_VIOLATION: &str = "08P01";
 
 pub const FEATURE_NOT_SUPPORTED: &str = "0A000";
@@ -98,6 +99,7 @@ pub const INVALID_CATALOG_NAME: &str = "3D000";
 
 pub const INVALID_SCHEMA_NAME: &str = "3F000";
 
+pub const INVALID_SAVEPOINT_SPECIFICATION: &str = "3B001";
 pub const SERIALIZATION_FAILURE: &str = "40001";
 pub const STATEMENT_COMPLETION_UNKNOWN: &str = "40003";
 pub const DEADLOCK_DETECTED: &str = "40P01";

@@ -79,7 +79,7 @@ impl Taken {
 }
 
 /// The sequence's resets when a block was fetched, which were still the same in `epoch`.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, serde::Serialize, serde::Deserialize)]
 pub struct Origin {
     pub resets: Resets,
     pub epoch: Timestamp,

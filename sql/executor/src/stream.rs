@@ -286,6 +286,16 @@ impl RowStream {
         Ok(true)
     }
 
+    /// The rows and the tag of a stream that has not been read, if they are in memory.
+    pub fn preview(&self) -> Option<(&[Row], String)> {
+        let Source::Ready(rows) = &self.source else { return None };
+        let tag = match &self.tag {
+            TagKind::Counted(word) => format!("{word}{}", rows.len()),
+            TagKind::Fixed(tag) => tag.clone(),
+        };
+        Some((rows.as_slice(), tag))
+    }
+
     /// The CommandComplete tag, once `next` has answered `None`.
     pub fn tag(&self) -> String {
         match &self.tag {

@@ -265,6 +265,10 @@ impl KvCommitConditions for Unseen {
         self.inner.require_unchanged(rows);
     }
 
+    fn expected_commit_point(&self) -> Option<core_domain::CommitPoint> {
+        self.inner.expected_commit_point()
+    }
+
     async fn is_alone(&self) -> KvResult<bool> {
         self.inner.is_alone().await
     }

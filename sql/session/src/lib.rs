@@ -1,6 +1,7 @@
 //! Sessions, and the server state that the sessions of one node share.
 //!
 //! ```text
+//! moves/               sessions that a proxy moves between nodes
 //! connect/             opens and closes sessions, for clients and for background work
 //! worker/              takes part in the distributed queries of other nodes
 //! statement/           runs a plan: dispatch, retries, the short paths, measurement
@@ -59,6 +60,7 @@ mod ddl;
 mod facts;
 pub mod moments;
 pub mod monitor;
+mod moves;
 mod notify;
 mod planning;
 mod prepared;
@@ -78,7 +80,9 @@ mod in_process_cluster;
 pub use connect::{InternalRole, InternalSession};
 pub use monitor::TraceSink;
 pub use monitor::metrics::{Metrics, Totals};
-pub use notify::Notification;
+pub use moves::arrival::{Arrival, Sequel};
+pub use moves::tickets::{ProxiedLogin, Reopened};
+pub use notify::{Notification, QueuePlace};
 pub use prepared::short_paths::Answer;
 pub use prepared::{Prepared, Statement};
 pub use reg_names::reg_name_in;
@@ -87,10 +91,13 @@ pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::login_rules::RuledLogin;
 pub use server::{ClusterView, NoCluster, Server, ServerConfig, TRANSACTION_BYTES_DEFAULT};
 pub use session_core::identity::require_replication;
+pub use session_core::proxied::{Announcement, Change, Permits, SessionAddress};
+pub use session_core::seals::Sealed;
 pub use session_core::{Activity, ConnectParams, SessionCore, shown_state};
+pub use state::exported::{Mobility, Rehearsal};
 pub use state::named::PreparedStatements;
 pub use state::portals::{Portal, Portals, Run};
-pub use state::transaction::{Block, Transaction, failed_block};
+pub use state::transaction::{Block, Loss, Transaction, failed_block, lost_transaction};
 pub use state::{Session, TransactionStatus};
 pub use statement::measure::{Measurement, Start};
 pub use statement::pipeline::PipelineStart;

@@ -18,6 +18,6 @@ pub mod version;
 
 pub use session::{
     Actor, ColumnCacheMode, Delegate, Distribution, Effective, Identity, Restriction,
-    RoutineSettings, Settings, UNPRIVILEGED, identifiers, ignored, is_causal_token,
+    RoutineSettings, SavedSetting, Settings, UNPRIVILEGED, identifiers, ignored, is_causal_token,
     isolation_level, join_values, restricted,
 };

@@ -68,7 +68,7 @@ pub(super) fn advertised(given: Option<&str>, listener: SocketAddr) -> Result<St
 }
 
 /// The name or IP address of a well-formed `HOST:PORT`.
-pub(super) fn host_of(address: &str) -> Option<String> {
+pub fn host_of(address: &str) -> Option<String> {
     if let Ok(address) = address.parse::<SocketAddr>() {
         return Some(address.ip().to_string());
     }

@@ -131,7 +131,7 @@ fn show(
     columns: &Option<Arc<[ColumnDesc]>>,
 ) -> SqlResult<Outcome> {
     let value = match position(name) {
-        Some(at::LAST_GUARANTEE) => session.meter.receipt(),
+        Some(at::LAST_GUARANTEE) => session.receipt(),
         Some(at::TRANSACTION_ISOLATION) => {
             current_isolation(&session.txn, &session.effective).to_owned()
         }
@@ -185,7 +185,7 @@ fn discard(session: &mut Session, target: DiscardTarget) -> SqlResult<&'static s
                     "DISCARD ALL cannot run inside a transaction block",
                 ));
             }
-            session.prepared.by_name.clear();
+            session.prepared.clear();
             session.discard_temporary();
             session.portals.cursors.clear();
             let mut settings = session.core.settings.lock();
@@ -228,6 +228,7 @@ pub(crate) async fn execute_command(
     session: &mut Session,
     plan: &ExecutePlan,
 ) -> SqlResult<Outcome> {
+    Box::pin(session.revive_statement(&plan.name)).await?;
     let prepared = session.prepared.get(&plan.name)?;
     let params = arguments(session, plan, &prepared).await?;
     if plan.into.is_some() {

@@ -325,6 +325,9 @@ impl Drop for Session {
         self.core.temporary_slots.lock().clear();
         self.temporary.committed = None;
         self.temporary.free(&self.server);
+        if let Some(proxied) = self.core.proxied.get() {
+            self.server.custody.note_departure(proxied.address.session);
+        }
         self.server.forget(self.core.pid);
     }
 }

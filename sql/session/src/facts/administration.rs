@@ -28,6 +28,7 @@ impl Administration for Facts {
             &self.scope.authority.rights,
             &self.scope.catalog,
         ))?;
+        self.permit_effect()?;
         let signal = if terminate { Signal::Terminate } else { Signal::Cancel };
         let text = match block_on(self.server.signal(pid, signal)) {
             Ok(true) => return Ok(true),
@@ -68,6 +69,7 @@ impl Administration for Facts {
             return Err(SqlError::new(sqlstate::ACTIVE_SQL_TRANSACTION, message));
         }
         let hand_off = self.server.services.hand_off.get()?;
+        self.permit_effect()?;
         let asker = Some(self.scope.database);
         let (row, at) =
             self.wait_for(hand_off.resolve(&self.server, asker, self.actor(), id, choice))?;
@@ -96,6 +98,7 @@ impl Administration for Facts {
                 Question::ResetStatements(StatementKey { role, database, id })
             }
         };
+        self.permit_effect()?;
         block_on(self.server.reset_on_all(&question)).warn(&self.core, "statistics", "reset");
         Ok(())
     }

@@ -113,7 +113,15 @@ impl Facts {
         self.wait_for_values(work)
     }
 
-    /// The same for the values of a sequence, from which the statement learns nothing about other sequences.
+    /// Call it before an effect that a rollback does not undo.
+    pub(crate) fn permit_effect(&self) -> SqlResult<()> {
+        match self.core.proxied.get() {
+            Some(_) => self.wait_for(self.core.permit_effect()),
+            None => Ok(()),
+        }
+    }
+
+    /// As `wait_for`, for the values of a sequence, from which the statement learns nothing about other sequences.
     fn wait_for_values<T>(&self, work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
         block_on_call(async {
             tokio::select! {

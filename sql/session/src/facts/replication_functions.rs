@@ -26,6 +26,7 @@ impl Facts {
             C::CreateSlot { .. } | C::DropSlot(_) | C::AdvanceSlot(..) | C::Changes { .. }
         ) {
             require_replication(&self.scope.authority.rights, catalog, "use replication slots")?;
+            self.permit_effect()?;
         }
         let feeds = server.services.feeds.get()?;
         let row = match call {
@@ -123,6 +124,7 @@ impl Facts {
             self.txn.clone()
         } else {
             self.core.forbid_retry();
+            self.core.permit_effect().await?;
             records::begin(&*self.server.kv).await?
         };
         // The id has come with the schema epoch, and the statement's catalog may be older.

@@ -26,8 +26,11 @@ impl Facts {
         let sequences = &self.server.sequences;
         let value = if self.changed_sequences.contains(&sequence.oid) {
             self.wait_for_values(sequences.next_within(&*self.txn, sequence))?
+        } else if let Some(replayed) = self.core.replay_value(sequence.oid) {
+            self.core.note_origin(sequence.oid, replayed.origin);
+            replayed.value
         } else if let Some(taken) = self.take_committed(sequence)? {
-            self.core.note_origin(sequence.oid, taken);
+            self.core.note_taken(sequence.oid, taken);
             taken.value
         } else {
             self.wait_for_values(sequences.next_within(&*self.txn, sequence))?
@@ -119,6 +122,9 @@ impl Facts {
         let is_own = self.changed_sequences.contains(&sequence.oid);
         let reset = if is_own { Reset::Restart } else { Reset::Setval };
         self.wait_for(async {
+            if !is_own {
+                self.core.permit_effect().await?;
+            }
             self.server.sequences.set(&*self.txn, sequence, state, is_own, reset).await?;
             if !is_own {
                 self.core.note_own_setval(sequence.oid);

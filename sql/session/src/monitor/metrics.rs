@@ -62,6 +62,7 @@ pub struct Metrics {
     pub(crate) commit_seconds: Histogram,
     pub(crate) table_wait_seconds: Histogram,
     pub retries: IntCounter,
+    pub(crate) arrivals: IntCounterVec,
     pub(crate) distributed_runs: IntCounterVec,
     pub(crate) rows_returned: IntCounter,
     pub(crate) rows_changed: IntCounter,
@@ -105,6 +106,11 @@ impl Default for Metrics {
             retries: metrics::counter(
                 "shanghai_statement_retries_total",
                 "Times that the server executed a statement again after a conflict.",
+            ),
+            arrivals: metrics::counter_by(
+                "shanghai_sessions_resumed_total",
+                "Sessions that a proxy has moved to this node, by what became of their transaction.",
+                &["transaction"],
             ),
             distributed_runs: metrics::counter_by(
                 "shanghai_distributed_runs_total",
@@ -158,6 +164,7 @@ impl Metrics {
             &self.commit_seconds,
             &self.table_wait_seconds,
             &self.retries,
+            &self.arrivals,
             &self.distributed_runs,
             &self.rows_returned,
             &self.rows_changed,

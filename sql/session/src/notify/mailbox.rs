@@ -4,12 +4,12 @@
 //! transaction never ends, would fill the memory of the node: beyond [`MAILBOX_BYTES_MAX`] nothing is kept, and
 //! the session ends with an error instead of a gap.
 
-use super::Notification;
+use super::{Notification, QueuePlace};
 use parking_lot::Mutex;
 use sql_error::{SqlError, SqlResult};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Twice what one transaction sends.
 const MAILBOX_BYTES_MAX: usize = 16 << 20;
@@ -19,6 +19,8 @@ pub(crate) struct Mailbox {
     state: Mutex<State>,
     /// Whether `take` has something to say: asked before every ReadyForQuery.
     has_mail: AtomicBool,
+    /// Rises when the channels change.
+    edition: AtomicU64,
 }
 
 #[derive(Default)]
@@ -29,6 +31,8 @@ struct State {
     bytes: usize,
     /// Why the session cannot go on.
     lost: Option<SqlError>,
+    /// For a proxy: all before this place has been put here.
+    reached: Option<QueuePlace>,
 }
 
 impl Mailbox {
@@ -41,7 +45,23 @@ impl Mailbox {
         let mut state = self.state.lock();
         state.waiting.retain(|waiting| channels.contains(waiting.channel()));
         state.bytes = state.waiting.iter().map(|waiting| waiting.message.bytes()).sum();
+        self.edition.fetch_add(u64::from(state.channels != channels), Ordering::Relaxed);
         state.channels = channels;
+    }
+
+    pub fn edition(&self) -> u64 {
+        self.edition.load(Ordering::Relaxed)
+    }
+
+    pub fn reach(&self, place: QueuePlace) {
+        self.state.lock().reached = Some(place);
+        self.has_mail.store(true, Ordering::Release);
+    }
+
+    /// `None` while notifications are waiting.
+    pub fn take_reached(&self) -> Option<QueuePlace> {
+        let mut state = self.state.lock();
+        (state.waiting.is_empty() && state.lost.is_none()).then(|| state.reached.take())?
     }
 
     pub fn put(&self, notification: Arc<Notification>) {
@@ -49,6 +69,7 @@ impl Mailbox {
         if state.lost.is_some() {
             return;
         }
+        state.reached = state.reached.map(|place| place.max(notification.next.unwrap_or(place)));
         state.bytes += notification.message.bytes();
         state.waiting.push_back(notification);
         if state.bytes > MAILBOX_BYTES_MAX {
@@ -109,7 +130,7 @@ mod tests {
 
     fn on(channel: &str, payload: String) -> Arc<Notification> {
         let message = Message { channel: channel.to_owned(), payload };
-        Notification::new(1, message, Timestamp::ZERO)
+        Notification::new(1, message, Timestamp::ZERO, None)
     }
 
     #[test]

@@ -40,6 +40,19 @@ impl Message {
     }
 }
 
+/// A message's place in the queue: its entry, and its position there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct QueuePlace {
+    pub(crate) entry: u64,
+    pub(crate) message: usize,
+}
+
+impl QueuePlace {
+    pub(crate) fn after(entry: u64) -> Self {
+        Self { entry: entry + 1, message: 0 }
+    }
+}
+
 /// A message as listeners get it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notification {
@@ -48,11 +61,18 @@ pub struct Notification {
     pub message: Message,
     /// A snapshot that has its transaction; zero: there was none.
     pub(crate) read_at: Timestamp,
+    /// Where the queue goes on after it. `None` for an event of the cluster.
+    pub next: Option<QueuePlace>,
 }
 
 impl Notification {
-    pub fn new(pid: i32, message: Message, read_at: Timestamp) -> Arc<Self> {
-        Arc::new(Self { pid, message, read_at })
+    pub fn new(
+        pid: i32,
+        message: Message,
+        read_at: Timestamp,
+        next: Option<QueuePlace>,
+    ) -> Arc<Self> {
+        Arc::new(Self { pid, message, read_at, next })
     }
 
     pub fn channel(&self) -> &str {

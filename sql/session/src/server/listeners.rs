@@ -12,7 +12,7 @@ use super::Server;
 use crate::notify::events::{is_of_cluster, message};
 use crate::notify::queue::{self, Entry, Queue, Sender};
 use crate::notify::readers::{RENEWAL_INTERVAL, Readers};
-use crate::notify::{Message, Notification};
+use crate::notify::{Message, Notification, QueuePlace};
 use crate::session_core::SessionCore;
 use core_domain::services::{Service, Tracker};
 use core_domain::{DomainEvent, KvStore, KvTransaction, NodeId, SeenEvent, Timestamp};
@@ -93,12 +93,18 @@ impl Index {
         }
     }
 
-    fn hand_out(&self, from: Sender, message: Message, read_at: Timestamp) {
+    fn hand_out(
+        &self,
+        from: Sender,
+        message: Message,
+        read_at: Timestamp,
+        next: Option<QueuePlace>,
+    ) {
         let channels = self.0.get(&from.database);
         let Some(sessions) = channels.and_then(|channels| channels.get(&message.channel)) else {
             return;
         };
-        let notification = Notification::new(from.pid, message, read_at);
+        let notification = Notification::new(from.pid, message, read_at, next);
         for core in sessions {
             core.mailbox.put(notification.clone());
             core.wake();
@@ -116,6 +122,14 @@ impl Index {
             core.mailbox.lose(why);
             core.wake();
         }
+    }
+}
+
+/// A proxy resumes a listener from the last place that it was told.
+fn tell_proxy(core: &SessionCore, last: u64) {
+    if core.proxied.get().is_some() {
+        core.mailbox.reach(QueuePlace::after(last));
+        core.wake();
     }
 }
 
@@ -183,6 +197,60 @@ impl Listeners {
         self.begin_reading(&mut position).await?;
         // Under the lock: nothing is handed out between the end that was read and this.
         self.add(core, database, channels);
+        position.last.into_iter().for_each(|last| tell_proxy(core, last));
+        Ok(())
+    }
+
+    /// As [`join`](Self::join), for a session that has moved here. Its mailbox first gets what it has missed from `place` on.
+    ///
+    /// # Errors
+    /// As `join`.
+    pub async fn rejoin(
+        self: &Arc<Self>,
+        core: &Arc<SessionCore>,
+        database: u32,
+        channels: &BTreeSet<String>,
+        place: Option<QueuePlace>,
+    ) -> SqlResult<()> {
+        if channels.iter().all(|channel| is_of_cluster(channel)) {
+            return self.join(core, database, channels).await;
+        }
+        let mut position = self.lock_position().await?;
+        self.read_on(&mut position).await?;
+        self.begin_reading(&mut position).await?;
+        let last = position.last.unwrap_or_default();
+        let Some(place) = place.filter(|place| place.entry > 0) else {
+            core.mailbox.lose("The session's node failed while it began to listen.");
+            return Ok(());
+        };
+        let mut expected = place.entry;
+        let take = |sequence: u64, entry: SqlResult<Entry>, read_at| {
+            let Some(entry) = entry.ok().filter(|_| sequence == expected && sequence <= last)
+            else {
+                return;
+            };
+            expected += 1;
+            for (message, number) in entry.messages.into_iter().zip(1..) {
+                let next = QueuePlace { entry: sequence, message: number };
+                if next > place
+                    && entry.from.database == database
+                    && channels.contains(&message.channel)
+                {
+                    core.mailbox.put(Notification::new(
+                        entry.from.pid,
+                        message,
+                        read_at,
+                        Some(next),
+                    ));
+                }
+            }
+        };
+        self.queue.read_after(place.entry - 1, take).await?;
+        if expected <= last {
+            core.mailbox.lose("They were deleted while the session moved to another node.");
+        }
+        self.add(core, database, channels);
+        tell_proxy(core, last);
         Ok(())
     }
 
@@ -230,6 +298,8 @@ impl Listeners {
     }
 
     async fn publish(&self, position: &mut Position, last: u64) -> SqlResult<()> {
+        // The entries up to here may be deleted from now on.
+        self.index.lock().readers().for_each(|core| tell_proxy(core, last));
         self.queue.readers.publish(Some(last)).await?;
         (position.published, position.unpublished_bytes) = (Some(Instant::now()), 0);
         Ok(())
@@ -309,7 +379,7 @@ impl Listeners {
     /// An event of the cluster.
     pub fn tell(&self, message: Message) {
         let cluster = Sender { database: EVERY_DATABASE, pid: 0 };
-        self.index.lock().hand_out(cluster, message, Timestamp::ZERO);
+        self.index.lock().hand_out(cluster, message, Timestamp::ZERO, None);
     }
 
     /// `pg_notification_queue_usage`.
@@ -356,7 +426,14 @@ impl Listeners {
         }
         match entry {
             Ok(Entry { from, messages, .. }) => {
-                messages.into_iter().for_each(|message| index.hand_out(from, message, read_at));
+                for (message, next) in messages.into_iter().zip(1..) {
+                    index.hand_out(
+                        from,
+                        message,
+                        read_at,
+                        Some(QueuePlace { entry: sequence, message: next }),
+                    );
+                }
             }
             Err(error) => {
                 tracing::error!(

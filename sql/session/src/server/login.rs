@@ -81,7 +81,7 @@ impl Logins {
 }
 
 /// Unless the role may not log in, or its password has expired.
-pub(super) fn current_verifier(role: &RoleDescriptor) -> Option<&String> {
+pub(crate) fn current_verifier(role: &RoleDescriptor) -> Option<&String> {
     role.password
         .as_ref()
         .filter(|_| role.login && role.valid_until.is_none_or(|until| cluster_micros() < until))

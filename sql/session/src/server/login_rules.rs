@@ -45,6 +45,29 @@ impl Server {
         Ok(policy.clone())
     }
 
+    /// The name of the method that the rules ask of such a client now. `None` if there are no rules.
+    ///
+    /// # Errors
+    /// The rules are invalid.
+    pub(crate) fn login_method(
+        &self,
+        user: &str,
+        database: &str,
+        transport: Transport,
+        catalog: &Catalog,
+    ) -> SqlResult<Option<&'static str>> {
+        let (policy, role) = (self.login_policy()?, describe(user, catalog));
+        let rule = policy.rule_for(Client { role: &role, database, transport });
+        Ok(policy.has_rules().then(|| match rule.map(|rule| &rule.method) {
+            Some(Method::Reject) | None => "reject",
+            Some(Method::Trust) => "trust",
+            Some(Method::Password) => "password",
+            Some(Method::Certificate) => "cert",
+            Some(Method::Ldap(_)) => "ldap",
+            Some(Method::OAuth(_)) => "oauth",
+        }))
+    }
+
     /// `None` if there are no rules. The caller goes on with the rule's method, which is never `Reject`.
     ///
     /// # Errors

@@ -17,6 +17,7 @@
 //! listeners.rs          hands notifications to the sessions that listen
 //! lock_host.rs          what the lock manager asks of this node
 //! lock_view.rs          holders and waiters in the cluster, for `pg_locks`
+//! custody.rs            the sessions that a proxy may move
 //! login.rs              which clients get a session
 //! login_rules.rs        which method a client logs in with
 //! oids.rs               blocks of OIDs
@@ -46,6 +47,7 @@ pub(crate) mod catalog_copy;
 mod change_times;
 pub mod cluster_settings;
 mod column_upkeep;
+pub(crate) mod custody;
 mod function_results;
 pub(crate) mod guarantees;
 mod job_host;
@@ -308,6 +310,7 @@ pub struct Server {
     open: Mutex<Vec<Weak<dyn KvTransaction>>>,
     pub(crate) sessions: Arc<SessionRegistry>,
     pub(crate) logins: Logins,
+    pub(crate) custody: custody::Custody,
     throttle: Throttle,
     login_policy: Mutex<Arc<::login::Policy>>,
     has_unix_socket: AtomicBool,
@@ -373,6 +376,7 @@ impl Server {
         let server = Arc::new(Self {
             catalog,
             oids: OidBlock::default(),
+            custody: custody::Custody::new(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             shared,

@@ -11,6 +11,7 @@
 //! a job's pacer               StatementCount ─▶ all, at once
 //! an index job                OpenTransactions ─▶ all, at once
 //! strong table locks          TableLocks ─▶ all, at once  see sql/locks/src/table/peers.rs
+//! a session that moves        Claim ─▶ its last node      see custody.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! ```
 //!
@@ -20,6 +21,7 @@ use super::registry::may_be_on;
 use super::{ClusterView, Server};
 use crate::monitor::statements::{self, StatementKey};
 use crate::session_core::SessionCore;
+use crate::session_core::proxied::SessionAddress;
 use bytes::Bytes;
 use catalog::builtin::roles::SIGNAL_BACKEND;
 use catalog::{Catalog, Oid, Rights};
@@ -90,6 +92,11 @@ pub enum Question {
     Tls,
     /// Answered by the [`FunctionUsage`] of each function, by OID.
     FunctionUsage,
+    /// Answered by `Claimed` of `custody.rs`. Needs cluster version 9.
+    Claim {
+        session: SessionAddress,
+        by: SessionAddress,
+    },
 }
 
 /// The nodes that did not answer, and why.
@@ -247,6 +254,7 @@ impl Server {
             }
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
             Question::TableLocks(question) => self.locks.answer(&question),
+            Question::Claim { session, by } => encode(&self.answer_claim(session, by)),
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),

@@ -3,7 +3,10 @@
 
 pub(crate) mod identity;
 pub(crate) mod limits;
+pub(crate) mod proxied;
+pub(crate) mod seals;
 pub(crate) mod sequences;
+pub(crate) mod volatile;
 
 use crate::notify::mailbox::Mailbox;
 use crate::notify::pending::Pending;
@@ -16,14 +19,15 @@ use executor::statistics::uncommitted::Uncommitted;
 use locks::advisory::Advisory;
 use parking_lot::Mutex;
 use sequences::{SequenceUse, SessionSequences};
+use serde::{Deserialize, Serialize};
 use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
 use sql_base::memory::Kept;
 use sql_error::{Notice, SqlError, SqlResult};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use telemetry::trace::Trace;
 use tokio::sync::Notify;
 
@@ -110,6 +114,8 @@ pub struct SessionCore {
     seen_beside: AtomicU64,
     /// Of the client's running statement.
     pub(crate) round_trips: Arc<RoundTripCounter>,
+    /// Set if the session can move to another node.
+    pub(crate) proxied: OnceLock<Box<proxied::Proxied>>,
 }
 
 datum::thread_safe!(SessionCore);
@@ -217,6 +223,7 @@ impl SessionCore {
             assigned_id: AtomicU64::new(0),
             seen_beside: AtomicU64::new(0),
             round_trips: Arc::default(),
+            proxied: OnceLock::new(),
         }
     }
 
@@ -402,7 +409,7 @@ fn severity_rank(name: &str) -> u8 {
 }
 
 /// What a client says about itself at start-up.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ConnectParams {
     pub user: String,
     pub database: String,

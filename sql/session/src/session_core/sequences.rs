@@ -5,6 +5,7 @@
 //! statement or locks a newer version of a row, and when it ends itself.
 
 use super::SessionCore;
+use super::volatile::SequenceValue;
 use catalog::{Oid, SequenceDescriptor};
 use core_domain::{KvStore, KvTransaction};
 use executor::sequence::ordered::{self, Reservation};
@@ -69,10 +70,16 @@ impl SessionSequences {
 }
 
 impl SessionCore {
-    pub(crate) fn note_origin(&self, sequence: Oid, taken: Taken) {
+    /// The transaction has got this value from a committed sequence.
+    pub(crate) fn note_taken(&self, sequence: Oid, taken: Taken) {
+        self.note_origin(sequence, taken.origin);
+        self.record_value(SequenceValue { sequence, value: taken.value, origin: taken.origin });
+    }
+
+    pub(crate) fn note_origin(&self, sequence: Oid, origin: Origin) {
         let origins = &mut self.sequence_use.lock().origins;
         if origins.iter().all(|(known, _)| *known != sequence) {
-            origins.push((sequence, taken.origin));
+            origins.push((sequence, origin));
         }
     }
 

@@ -3,6 +3,7 @@
 //! ```text
 //! calls.rs        `Routines`: the calls that the session is in
 //! causality.rs    `Causality`: what the session has seen
+//! exported.rs     what a session behind a proxy reports of its state
 //! found.rs        the rows of a cursor
 //! meter.rs        `Meter`: counters, and the last receipt
 //! modes.rs        the isolation level and access mode of the transaction
@@ -16,6 +17,7 @@
 
 pub(crate) mod calls;
 mod causality;
+pub(crate) mod exported;
 pub(crate) mod found;
 pub(crate) mod meter;
 mod modes;
@@ -95,6 +97,8 @@ pub struct Session {
     pub is_subscriber: bool,
     /// Keeps the snapshot of CREATE_REPLICATION_SLOT from garbage collection until the next command, as in PostgreSQL.
     pub exported_snapshot: Option<Arc<dyn core_domain::KvTransaction>>,
+    /// Only behind a proxy.
+    pub(crate) exported: Option<Box<exported::Exported>>,
     /// Takes the session's place while that is lent to routines.
     pub(crate) stand_in: Option<Box<Session>>,
     pub(crate) is_stand_in: bool,
@@ -135,6 +139,7 @@ impl Session {
             is_subscriber: false,
             exported_snapshot: None,
             routines: Routines::default(),
+            exported: None,
             stand_in: None,
             is_stand_in,
         }

@@ -6,13 +6,29 @@ use core_domain::hash::HashMap;
 use core_domain::time::cluster_micros;
 use executor::execution::Named;
 use executor::statement::Outcome;
+use serde::{Deserialize, Serialize};
 use sql_error::{SqlError, SqlResult};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use system_tables::PreparedInfo;
 
 #[derive(Default)]
 pub struct PreparedStatements {
     pub(crate) by_name: HashMap<String, NamedStatement>,
+    /// They have moved here with the session and could not be planned. Each use tries again.
+    pub(crate) dormant: HashMap<String, SavedStatement>,
+    /// The names that the proxy has not been told of. `None` without a proxy.
+    pub(crate) changed: Option<BTreeSet<String>>,
+}
+
+/// A prepared statement as it moves to another node.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct SavedStatement {
+    pub text: Arc<str>,
+    pub parameters: Vec<u32>,
+    pub results: Option<Vec<u32>>,
+    pub since: i64,
+    pub command: Option<Arc<str>>,
 }
 
 impl PreparedStatements {
@@ -27,18 +43,51 @@ impl PreparedStatements {
     }
 
     pub fn close(&mut self, name: &str) {
-        self.by_name.remove(name);
+        if self.by_name.remove(name).is_some() | self.dormant.remove(name).is_some() {
+            self.note_change(name);
+        }
+    }
+
+    #[inline]
+    pub fn has_dormant(&self) -> bool {
+        !self.dormant.is_empty()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        let names = self.by_name.drain().map(|(name, _)| name);
+        let names = names.chain(self.dormant.drain().map(|(name, _)| name));
+        if let Some(changed) = &mut self.changed {
+            changed.extend(names);
+        }
+    }
+
+    fn note_change(&mut self, name: &str) {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(name.to_owned());
+        }
+    }
+
+    /// `None` for a statement that is gone.
+    pub(crate) fn take_changed(&mut self) -> Vec<(String, Option<SavedStatement>)> {
+        let changed = self.changed.as_mut().map(std::mem::take).unwrap_or_default();
+        let saved = |name: String| {
+            let saved = self.by_name.get(&name).map(NamedStatement::saved);
+            (name, saved)
+        };
+        changed.into_iter().map(saved).collect()
     }
 
     pub(crate) fn deallocate(&mut self, name: Option<&str>) -> SqlResult<Outcome> {
         let tag = match name {
             Some(name) => {
-                self.get(name)?;
+                if !self.dormant.contains_key(name) {
+                    self.get(name)?;
+                }
                 self.close(name);
                 "DEALLOCATE"
             }
             None => {
-                self.by_name.clear();
+                self.clear();
                 "DEALLOCATE ALL"
             }
         };
@@ -52,6 +101,23 @@ pub(crate) struct NamedStatement {
     since: i64,
     /// The text of its PREPARE; `None`: the protocol's.
     command: Option<Arc<str>>,
+}
+
+impl NamedStatement {
+    pub fn restored(prepared: Arc<Prepared>, saved: &SavedStatement) -> Self {
+        Self { prepared, since: saved.since, command: saved.command.clone() }
+    }
+
+    pub fn saved(&self) -> SavedStatement {
+        let Prepared { text, param_types, columns, .. } = &*self.prepared;
+        SavedStatement {
+            text: text.clone(),
+            parameters: param_types.iter().map(|ty| ty.oid()).collect(),
+            results: columns.as_ref().map(|all| all.iter().map(|own| own.ty.oid()).collect()),
+            since: self.since,
+            command: self.command.clone(),
+        }
+    }
 }
 
 impl Session {
@@ -74,6 +140,8 @@ impl Session {
         }
         let named = NamedStatement { prepared, since: cluster_micros(), command };
         self.prepared.by_name.insert(name.to_owned(), named);
+        self.prepared.dormant.remove(name);
+        self.prepared.note_change(name);
         Ok(())
     }
 

@@ -73,7 +73,7 @@ pub(crate) struct Footprint {
 }
 
 impl Session {
-    fn temporary_objects(&self) -> Option<&Arc<TemporaryObjects>> {
+    pub(super) fn temporary_objects(&self) -> Option<&Arc<TemporaryObjects>> {
         self.txn.temporary.as_ref().unwrap_or(&self.temporary.committed).as_ref()
     }
 

@@ -32,7 +32,7 @@ use locks::{TableCheck, TableGuards};
 use parking_lot::Mutex;
 use plan::Planned;
 use settings::Effective;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -104,6 +104,19 @@ pub struct Transaction {
     pub(crate) idle: Idle,
     /// The catalog as of the first snapshot. Once there is one, SET TRANSACTION comes too late.
     pub(crate) snapshot_catalog: Option<Arc<Catalog>>,
+    /// Behind a proxy: the client's messages if the commit succeeds.
+    pub(crate) reply: Option<Vec<u8>>,
+    /// The client's COMMIT is ending it, without AND CHAIN.
+    pub(crate) is_plain_commit: bool,
+    /// It stands for a block that was lost with its node.
+    pub(crate) loss: Option<Loss>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum Loss {
+    /// The client takes the block for intact.
+    Unreported,
+    Reported,
 }
 
 /// A savepoint by name, and what a return to it restores.
@@ -312,6 +325,12 @@ impl Transaction {
         let Some(guards) = &mut self.guards else { return false };
         plan.read_tables.iter().all(|table| guards.hold_now(*table, TableLockMode::AccessShare))
     }
+}
+
+pub fn lost_transaction() -> SqlError {
+    SqlError::new(sqlstate::SERIALIZATION_FAILURE, "the transaction was lost with its node")
+        .with_detail("The session has moved to another node, where the transaction could not be replayed. It has committed nothing.")
+        .with_hint("The transaction might succeed if retried.")
 }
 
 pub fn failed_block() -> SqlError {

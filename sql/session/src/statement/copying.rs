@@ -58,10 +58,12 @@ impl Session {
             let asked = self.effective.consistency;
             *self.meter.new_receipt() =
                 Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
+            let tag = format!("COPY {rows}");
             if copy.state.is_alone() {
+                self.expect_outcome(&Outcome::Complete { tag: tag.clone() });
                 self.commit().await?;
             }
-            Ok(format!("COPY {rows}"))
+            Ok(tag)
         })
     }
 

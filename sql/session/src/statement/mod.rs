@@ -58,7 +58,7 @@ use executor::parts::FirstPart;
 use executor::statement::{Outcome, run_plan};
 use executor::stream::{RowSource, RowStream, Tables};
 use futures::future::BoxFuture;
-use plan::{CopyDirection, Plan, UtilityPlan};
+use plan::{CopyDirection, DdlPlan, Plan, SessionPlan, UtilityPlan};
 use settings::Actor;
 use sql_base::Row;
 use sql_base::limits::Deadline;
@@ -174,6 +174,9 @@ impl Session {
             Box::pin(portal::start_queries_before(self, plan)).await?;
         }
         suspended::read_before_writes(self, plan).await?;
+        if self.exported.is_some() && acts_beside_commit(&plan.planned.plan) {
+            self.core.permit_effect().await?;
+        }
         let columns = &prepared.columns;
         match &plan.planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
@@ -375,6 +378,7 @@ impl Session {
         }
         // What it gives back reaches the oracle before the client can ask another node.
         self.core.end_reservations();
+        self.expect_outcome(&outcome);
         self.commit().await?;
         Ok(outcome)
     }
@@ -495,6 +499,39 @@ async fn execute_noted(
         None => session.note_activity(then, None),
     }
     outcome
+}
+
+/// Whether a statement may have effects that its transaction's rollback does not undo. Functions tell so when they are called.
+fn acts_beside_commit(plan: &Plan) -> bool {
+    match plan {
+        Plan::Ddl(ddl) => {
+            ddl.is_concurrent()
+                || matches!(**ddl, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. })
+        }
+        Plan::Job(_) | Plan::Ranges(_) => true,
+        Plan::Utility(utility) => matches!(utility, UtilityPlan::Vacuum { .. }),
+        Plan::Session(command) => matches!(command, SessionPlan::AlterSystem { .. }),
+        Plan::Empty
+        | Plan::Txn(_)
+        | Plan::Prepare(_)
+        | Plan::Execute(_)
+        | Plan::Deallocate(_)
+        | Plan::DeclareCursor(_)
+        | Plan::Fetch(_)
+        | Plan::CloseCursor(_)
+        | Plan::Listen(_)
+        | Plan::Unlisten(_)
+        | Plan::Notify { .. }
+        | Plan::Oltp(_)
+        | Plan::Query(_)
+        | Plan::Write(_)
+        | Plan::WithWrites { .. }
+        | Plan::WithValues { .. }
+        | Plan::Copy(_)
+        | Plan::Call(_)
+        | Plan::Do(_)
+        | Plan::Explain(_) => false,
+    }
 }
 
 /// In a block, rows that are still to come survive the block's next statement.

@@ -99,7 +99,7 @@ impl<'a> TentativeValues<'a> {
     /// The write has succeeded.
     pub fn keep(mut self) {
         for (sequence, taken) in self.taken.get_mut().drain(..) {
-            self.core.note_origin(sequence, taken);
+            self.core.note_taken(sequence, taken);
             self.core.note_nextval(sequence, taken.value);
         }
     }
@@ -130,7 +130,7 @@ impl SessionFacts for TentativeValues<'_> {
     fn nextval(&self, sequence: Oid) -> expr::Result<i64> {
         let descriptor = sequence::expect(&self.plan.catalog, sequence)?;
         self.plan.authority.authorize_nextval(sequence, &self.plan.catalog)?;
-        let taken = if self.changed.contains(&sequence) {
+        let taken = if self.changed.contains(&sequence) || self.core.has_values_to_replay() {
             None
         } else {
             let source = self.core.source_of(descriptor, self.order, self.kv, self.txn);

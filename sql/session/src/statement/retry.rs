@@ -53,6 +53,9 @@ impl Session {
         let mut attempt = 0;
         loop {
             attempt += 1;
+            if attempt > 1 && start.is_some() {
+                self.core.rewind_values();
+            }
             (self.routines.served, self.routines.has_ended_transaction) = (None, false);
             self.bets = Bets { are_allowed: attempt == 1, ..Bets::default() };
             let result = self.attempt(plan, prepared, &params, alone).await;

@@ -261,6 +261,7 @@ pub(super) async fn open_transaction(
         read_by_quorum: Some(session.effective.reads_by_quorum),
         fence_wait_limit: Some(session.core.clone()),
         defers_locks,
+        commit_gate: None,
     });
     session.txn.go_by(&session.core, kv.id());
     Ok(kv)

@@ -5,7 +5,9 @@ use super::{commit_check, constraints, lost_race, notifications, past, statistic
 use crate::server::Server;
 use crate::session_core::SessionCore;
 use crate::state::Session;
-use crate::state::transaction::{Block, Savepoint, Transaction, failed_block};
+use crate::state::transaction::{
+    Block, Loss, Savepoint, Transaction, failed_block, lost_transaction,
+};
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvError, SavepointKind, Timestamp, TxnId, TxnSettings, record};
@@ -71,6 +73,8 @@ impl Session {
             handles.end_transaction();
         }
         self.core.has_exported_snapshot.store(false, Ordering::Relaxed);
+        let now =
+            self.core.proxied.get().map_or(now, |own| own.volatile.lock().start_transaction(now));
         self.txn = Transaction {
             isolation: self.effective.default_isolation,
             read_only: self.effective.default_read_only,
@@ -227,6 +231,18 @@ impl Transaction {
 }
 
 pub(crate) async fn control(session: &mut Session, plan: &TxnPlan) -> SqlResult<Outcome> {
+    match plan {
+        TxnPlan::CommitPrepared(_) | TxnPlan::RollbackPrepared(_) => {
+            session.core.permit_effect().await?;
+        }
+        TxnPlan::Commit { .. } | TxnPlan::Prepare(_)
+            if session.txn.loss == Some(Loss::Unreported) =>
+        {
+            session.abort().await;
+            return Err(lost_transaction());
+        }
+        _ => {}
+    }
     let tag = match plan {
         TxnPlan::Begin(modes) => session.begin(modes)?,
         TxnPlan::BeginPast { modes, as_of } => past::begin_past(session, modes, as_of).await?,
@@ -296,6 +312,10 @@ async fn commit_command(session: &mut Session, chain: bool) -> SqlResult<&'stati
         if block != Block::Explicit {
             warn_no_transaction(&session.core, "COMMIT", chain)?;
         }
+        if !chain && session.exported.is_some() {
+            session.txn.is_plain_commit = true;
+            session.expect_outcome(&Outcome::Complete { tag: "COMMIT".to_owned() });
+        }
         session.commit().await?;
         "COMMIT"
     };
@@ -312,6 +332,7 @@ async fn prepare_transaction(session: &mut Session, name: &str) -> SqlResult<&'s
         session.abort().await;
         "ROLLBACK"
     } else {
+        session.expect_outcome(&Outcome::Complete { tag: "PREPARE TRANSACTION".to_owned() });
         commit_or_prepare(session, Some(name)).await?;
         "PREPARE TRANSACTION"
     };
@@ -405,13 +426,16 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
         session.abort().await;
         return Err(error);
     }
+    session.describe_commit(announced.as_ref().map(|announced| &announced.listening));
     let mut txn = std::mem::take(&mut session.txn);
+    let has_written = txn.kv.as_ref().is_some_and(|kv| kv.summary().has_writes);
     let guards = txn.guards.take();
     let mut committed_at = Timestamp::ZERO;
     if let Some(kv) = &txn.kv {
-        let began = kv.summary().has_writes.then(Instant::now);
+        let began = has_written.then(Instant::now);
         kv.configure(TxnSettings {
             fence_wait_limit: Some(session.core.clone()),
+            commit_gate: session.core.proxied.get().map(|_| session.core.clone() as _),
             ..TxnSettings::default()
         });
         let ending = match &prepared {
@@ -441,6 +465,11 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
                     && let Some(announced) = announced
                 {
                     Box::pin(notifications::perhaps_announced(session, announced)).await;
+                }
+                if let (KvError::OutcomeUnknown { .. }, Some(own)) =
+                    (&error, session.core.proxied.get())
+                {
+                    own.gate.lock().has_committed = true;
                 }
                 if matches!(error, KvError::OutcomeUnknown { .. }) && txn.temporary.is_some() {
                     session.temporary.give_up(&session.core);
@@ -494,6 +523,7 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
     if let Some(announced) = announced {
         Box::pin(notifications::finish_announcement(session, announced)).await;
     }
+    session.note_commit(has_written || name.is_some());
     if !analyses.is_empty() {
         Box::pin(statistics::save_analyses(session, analyses)).await;
     }

@@ -9,9 +9,9 @@
 //! provisional may not: it asks no leader, and the order of notifications is a leader's.
 
 use super::lost_race;
-use crate::notify::Notification;
 use crate::notify::pending::Pending;
 use crate::notify::queue::Sender;
+use crate::notify::{Notification, QueuePlace};
 use crate::server::Server;
 use crate::session_core::SessionCore;
 use crate::state::Session;
@@ -28,7 +28,7 @@ const ATTEMPTS_MAX: u32 = 5;
 
 /// What the commit that is about to come does besides.
 pub(crate) struct Announced {
-    listening: BTreeSet<String>,
+    pub listening: BTreeSet<String>,
     /// The number of its last entry in the queue.
     last: Option<u64>,
 }
@@ -46,6 +46,11 @@ impl Session {
         // Its client may look for what it is about.
         next.iter().for_each(|next| self.core.saw_beside(next.read_at));
         Ok(next)
+    }
+
+    /// Call it when there is no next notification. The client has had all before this place.
+    pub fn take_queue_place(&self) -> Option<QueuePlace> {
+        self.core.mailbox.take_reached()
     }
 }
 
@@ -80,6 +85,7 @@ pub(crate) async fn notification_command(session: &mut Session, plan: &Plan) -> 
             }
             return Ok(Outcome::Complete { tag: tag.to_owned() });
         }
+        session.expect_outcome(&Outcome::Complete { tag: tag.to_owned() });
         match session.commit().await {
             Err(error) if error.retryable && attempt < ATTEMPTS_MAX => attempt += 1,
             done => return done.map(|()| Outcome::Complete { tag: tag.to_owned() }),

@@ -20,12 +20,14 @@ mod identity;
 mod internal;
 mod pinning;
 mod routine;
+mod saved;
 mod view;
 
 pub use delegate::Restriction;
 pub use delegate::{Delegate, UNPRIVILEGED, restricted};
 pub use identity::{Actor, Identity};
 pub use routine::RoutineSettings;
+pub use saved::SavedSetting;
 
 use crate::registry::{Domain, SPECS, Scope, Spec, at, not_changeable, position, unrecognized};
 use crate::system::SystemSettings;
@@ -126,6 +128,7 @@ pub struct Settings {
     effective: Arc<Effective>,
     /// Reported settings that have changed since the driver was last told.
     changed: Vec<usize>,
+    edition: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -210,6 +213,7 @@ impl Settings {
                 trace_interval: None,
             }),
             changed: Vec::new(),
+            edition: 0,
         };
         settings.slots[at::SESSION_AUTHORIZATION].reset = Some(user.into());
         settings.recompute();
@@ -521,7 +525,7 @@ impl Settings {
     }
 
     fn change(&mut self, name: Name, in_transaction: bool, change: impl FnOnce(&mut Slot)) {
-        let unset = self.unset_value(&name);
+        let (unset, customs) = (self.unset_value(&name), self.custom.len());
         let slot = match &name {
             Name::Known(at) => &mut self.slots[*at],
             Name::Custom(name) => self.custom.entry(name.clone()).or_default(),
@@ -529,6 +533,8 @@ impl Settings {
         let before = slot.clone();
         change(slot);
         let moved = slot.value().unwrap_or(&unset) != before.value().unwrap_or(&unset);
+        let is_lasting = slot.session != before.session || slot.reset != before.reset;
+        self.edition += u64::from(is_lasting || self.custom.len() != customs);
         if let (true, Name::Known(at)) = (moved, &name) {
             self.note_change(*at);
         }
