@@ -1,4 +1,4 @@
-# Three nodes on one machine. docs/guides/containers.md has the commands.
+# Three nodes and a proxy on one machine. docs/guides/containers.md has the commands.
 name: shanghai
 
 x-environment: &environment
@@ -36,6 +36,18 @@ services:
     environment: { <<: *environment, SHANGHAI_ADVERTISE_ADDR: node3 }
     volumes: [node3:/var/lib/postgresql]
     ports: [127.0.0.1:5453:5432]
+  # Its sessions survive the loss of a node.
+  proxy:
+    <<: *node
+    command: [shanghai, proxy]
+    mem_limit: 1g
+    environment:
+      SHANGHAI_PROXY_NODES: node1:5432,node2:5432,node3:5432
+      SHANGHAI_PROXY_SQL_ADDR: 0.0.0.0:5432
+      SHANGHAI_PROXY_HTTP_ADDR: 0.0.0.0:5480
+      SHANGHAI_PROXY_TLS_NAMES: proxy
+      SHANGHAI_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
+    ports: [127.0.0.1:6433:5432]
   # Mount your scripts at its /docker-entrypoint-initdb.d.
   initialize:
     image: *image

@@ -67,9 +67,13 @@ class Image(unittest.TestCase):
         variables = {**os.environ, "POSTGRES_PASSWORD": "secret", "POSTGRES_DB": "shop"}
         services = json.loads(run("docker-compose", "-f", PACKAGING / "compose.yaml", "config", "--format=json", env=variables))["services"]
         job, secret = services.pop("initialize"), {"/run/secrets": directory({"cluster-secret": secrets.token_hex().encode()})}
+        proxy = services.pop("proxy")
         nodes = [self.start(service["environment"], secret, name=name) for name, service in services.items()]
         until(lambda: nodes[0].execute(*services["node1"]["healthcheck"]["test"][1:]))
         for _ in range(2):
             self.start(job["environment"], {SCRIPTS: directory({"1.sql": b"CREATE TABLE t AS SELECT 7"})}, job["command"]).wait()
         query = "SELECT count(*), (TABLE t) FROM shanghai.nodes WHERE state = 'live'"
         until(lambda: psql(nodes[2].host.address, query, PGUSER="postgres", PGPASSWORD="secret", PGDATABASE="shop") == "3|7")
+        front = self.start(proxy["environment"], secret, proxy["command"], name="proxy")
+        until(lambda: front.execute(*proxy["healthcheck"]["test"][1:]))
+        self.assertEqual(psql(front.host.address, query, PGUSER="postgres", PGPASSWORD="secret", PGDATABASE="shop"), "3|7")

@@ -74,6 +74,37 @@ class Values(unittest.TestCase):
         self.assertEqual((container["image"], list(container["resources"])), ("r:0.4.0", ["requests"]))
 
 
+class Proxy(unittest.TestCase):
+    FLAGS = "--set=existingSecret=s,serviceMonitor.enabled=true"
+
+    def test_it_is_off_by_default_and_changes_no_other_object(self):
+        without, objects = render(self.FLAGS), render(self.FLAGS, "--set=proxy.enabled=true")
+        self.assertIn(("Deployment", "shanghai-proxy"), objects)
+        self.assertEqual({key: own for key, own in objects.items() if "proxy" not in key[1]}, without)
+
+    def test_no_selector_mixes_nodes_and_proxies(self):
+        objects = render(self.FLAGS, "--set=proxy.enabled=true")
+        pods = {name: own["spec"]["template"]["metadata"]["labels"] for (kind, name), own in objects.items() if kind in ("StatefulSet", "Deployment")}
+        for (kind, name), own in objects.items():
+            if kind in ("StatefulSet", "Deployment", "Service", "PodDisruptionBudget"):
+                selector = own["spec"]["selector"].get("matchLabels", own["spec"]["selector"])
+                selected = [owner for owner, labels in pods.items() if selector.items() <= labels.items()]
+                self.assertEqual(selected, ["shanghai-proxy" if "proxy" in name else "shanghai"], (kind, name))
+
+    def test_it_gets_a_temporary_directory_and_no_other_secret_than_the_clusters(self):
+        spec = pod(render("--set=proxy.enabled=true"), "Deployment", "shanghai-proxy")
+        volumes = {own["name"]: own for own in spec["volumes"]}
+        mounts = {own["mountPath"]: volumes[own["name"]] for own in spec["containers"][0]["volumeMounts"]}
+        self.assertIn("emptyDir", mounts["/tmp"])
+        self.assertEqual([own["key"] for own in mounts["/etc/shanghai"]["secret"]["items"]], ["cluster-secret"])
+
+    def test_values_of_an_earlier_chart_need_no_defaults(self):
+        self.assertNotIn(("Deployment", "shanghai-proxy"), render(values="proxy: null"))
+        objects = render(values="proxy: {enabled: true, replicas: null, resources: null, env: null, service: null}")
+        self.assertEqual(objects["Deployment", "shanghai-proxy"]["spec"]["replicas"], 2)
+        self.assertEqual(objects["Service", "shanghai-proxy"]["spec"]["type"], "ClusterIP")
+
+
 class ScaleDown(unittest.TestCase):
     def setUp(self):
         self.objects = render()

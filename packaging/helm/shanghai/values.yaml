@@ -42,6 +42,20 @@ service:
   # More names for the nodes' certificates, such as a load balancer's.
   tlsNames: []
 
+# A second service, NAME-proxy, whose sessions survive the loss of a node. See docs/guides/proxy.md.
+proxy:
+  enabled: false
+  replicas: 2
+  resources:
+    requests: { cpu: 500m, memory: 256Mi }
+  # More environment variables, such as SHANGHAI_PROXY_THREADS.
+  env: []
+  # As above, but for the proxies.
+  service:
+    type: ClusterIP
+    annotations: {}
+    tlsNames: []
+
 serviceMonitor:
   enabled: false
   labels: {}

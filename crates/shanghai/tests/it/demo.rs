@@ -8,7 +8,7 @@ use testkit::node_process::send_signal;
 use testkit::{Network, Server, output_of, psql};
 
 #[test]
-fn the_demo_serves_its_sample_on_three_nodes_and_leaves_nothing_behind() {
+fn the_demo_serves_its_sample_on_three_nodes_and_a_proxy_and_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
     Network::new(1).inside(0, || {
         // If this test fails, `timeout` ends the demo. It also passes signals on.
@@ -18,7 +18,8 @@ fn the_demo_serves_its_sample_on_three_nodes_and_leaves_nothing_behind() {
         let lines = BufReader::new(demo.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
         let printed = Vec::from_iter(lines.take_while(|line| !line.contains("Ctrl-C"))).join("\n");
         assert!(printed.contains("http://127.0.0.1:5580/"), "{printed}");
-        let ports = [5503, 5513, 5523];
+        // The last is the proxy's.
+        let ports = [5503, 5513, 5523, 5533];
         for port in ports {
             assert!(printed.contains(&format!("psql -h 127.0.0.1 -p {port} -U shanghai")));
             let server = Server { port, user: "shanghai".into(), database: "chinook".into() };

@@ -10,6 +10,21 @@ fn the_chart_renders_what_its_values_say() {
     output_of(Command::new("/usr/bin/python3").arg(file("tests/helm/chart.py"))).unwrap();
 }
 
+/// The proxy would ignore a misspelled one.
+#[test]
+fn the_proxy_knows_the_variables_of_the_chart_and_the_compose_file() {
+    let help = output_of(Command::new(binary()).args(["proxy", "--help"])).unwrap();
+    for path in ["packaging/helm/shanghai/templates/proxy.yaml", "packaging/compose.yaml"] {
+        let text = std::fs::read_to_string(file(path)).unwrap();
+        let words = text.split(|letter: char| !letter.is_ascii_uppercase() && letter != '_');
+        let variables = Vec::from_iter(words.filter(|word| word.starts_with("SHANGHAI_PROXY_")));
+        assert!(!variables.is_empty(), "{path} starts no proxy");
+        for variable in variables {
+            assert!(help.contains(&format!("{variable}=")), "{path} sets {variable}");
+        }
+    }
+}
+
 /// Whether the preStop hook pauses after the node's first answer.
 fn hook_waits(node: &NodeProcess) -> bool {
     let script =

@@ -66,7 +66,8 @@ tolerations: {{ toJson .Values.tolerations }}
 volumes:
   - { name: scratch, emptyDir: {} }
   - name: secret
-    secret: { secretName: {{ include "shanghai.secret" . | quote }}, defaultMode: 0440{{ if .isSecretOptional }}, optional: true{{ end }} }
+    secret: { secretName: {{ include "shanghai.secret" . | quote }}, defaultMode: 0440{{ if .isSecretOptional }}, optional: true{{ end }}
+      {{- if .hasOnlyClusterSecret }}, items: [{ key: cluster-secret, path: cluster-secret }]{{ end }} }
   - name: api
     projected:
       sources:
