@@ -6,7 +6,8 @@ use crate::{binary, file};
 use bytes::Bytes;
 use cluster::{GrpcTransport, Transport};
 use std::fs;
-use std::process::Command;
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -28,9 +29,23 @@ pub struct Site {
     dir: TempDir,
 }
 
-/// The manual's first code block in `language` after `heading`.
+/// Killed when it is dropped.
+struct Background(Child);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
 fn manual(heading: &str, language: &str) -> String {
-    let page = fs::read_to_string(file("docs/guides/deployment.md")).unwrap();
+    code_block("docs/guides/deployment.md", heading, language)
+}
+
+/// The page's first code block in `language` after `heading`.
+fn code_block(page: &str, heading: &str, language: &str) -> String {
+    let page = fs::read_to_string(file(page)).unwrap();
     let (_, rest) = page.split_once(heading).unwrap();
     let (_, block) = rest.split_once(&format!("```{language}")).unwrap();
     block.split_once("```").unwrap().0.to_owned()
@@ -69,12 +84,29 @@ impl Site {
         ["unshare", "--mount", "sh", "-c", script, &self.hosts(place)].map(str::to_owned)
     }
 
-    fn shell(&self, place: usize, script: &str) -> Result<String, String> {
+    fn shell_command(&self, place: usize, script: &str) -> Command {
         let [program, arguments @ ..] = self.launcher(place);
         let path = format!("{}:/usr/bin:/bin", binary().parent().unwrap().display());
         let mut shell = Command::new(program);
         shell.args(arguments).args(["sh", "-ec", script]).current_dir(&self.dir).env("PATH", path);
+        shell
+    }
+
+    fn shell(&self, place: usize, script: &str) -> Result<String, String> {
+        let mut shell = self.shell_command(place, script);
         self.network.inside(place, || output_of(&mut shell))
+    }
+
+    /// Starts the proxy with the command of its guide, and waits until it listens.
+    fn proxy(&self, place: usize) -> Background {
+        let command = code_block("docs/guides/proxy.md", "## Starting it", "sh");
+        let mut shell = self.shell_command(place, &format!("exec {}", command.trim()));
+        shell.env("TMPDIR", self.dir.path()).stdout(Stdio::null());
+        self.network.inside(place, || {
+            let proxy = Background(shell.spawn().unwrap());
+            overtime::blocking_until(|| TcpStream::connect(("127.0.0.1", 6433)).is_ok());
+            proxy
+        })
     }
 
     /// Runs `sql` with the manual's psql command, from another machine than `host`.
@@ -212,6 +244,35 @@ fn three_machines_form_a_cluster_whose_links_show_no_row() {
     site.wait_ready(&mut nodes[2], 3);
     nodes[0].kill9();
     site.until("db3", "UPDATE notes SET body = 'moved' RETURNING body", "moved");
+}
+
+#[test]
+fn a_transaction_through_the_proxy_outlives_its_node_and_shows_no_row() {
+    let site = Site::new(4);
+    let mut nodes = site.cluster();
+    let _proxy = site.proxy(3);
+    let password = fs::read_to_string(site.path("password")).unwrap();
+    let url = format!("host=127.0.0.1 port=6433 user=shanghai password={password}");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let connect = || runtime.block_on(tokio_postgres::connect(&url, tokio_postgres::NoTls));
+    let (client, connection) = site.network.inside(3, connect).unwrap();
+    runtime.spawn(connection);
+    let run = |sql: &str| runtime.block_on(client.batch_execute(sql)).unwrap();
+
+    site.network.start_capture();
+    run(&create_notes());
+    run("BEGIN");
+    run(&format!("INSERT INTO notes VALUES ('{ROW_TEXT}')"));
+    let own = "SELECT pid >> 22 FROM pg_stat_activity WHERE state = 'idle in transaction'";
+    let id: usize = site.psql("db1", own).unwrap().parse().unwrap();
+    nodes[id - 1].kill9();
+    run("COMMIT");
+    let row = runtime.block_on(client.query_one("SELECT count(*) FROM notes", &[])).unwrap();
+    assert_eq!(row.get::<_, i64>(0), 2);
+    let row = runtime.block_on(client.query_one("SHOW last_guarantee", &[])).unwrap();
+    let receipt: &str = row.get(0);
+    assert!(receipt.contains("replays=") && !receipt.contains("replays=0"), "{receipt}");
+    assert!(!shows_the_row(&site.network.take_capture()));
 }
 
 #[test]
