@@ -22,6 +22,7 @@ import one_node
 import online_index
 import overload
 import postgresql
+import proxies
 import scale_out
 import schema
 import sequences
@@ -35,6 +36,7 @@ import tpch
 import tpch_cluster
 import tpch_large
 import traffic
+import uptime
 import values
 import ycsb
 from processes import Programs
@@ -115,6 +117,9 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "values": on_new_servers(values.run_speed),
     "huge": values.run_cluster,
     "failover": failover.run,
+    "uptime": uptime.run_shanghai,
+    "uptime_patroni": uptime.run_patroni,
+    "proxy_cost": proxies.run_cost,
 }
 ALL = STANDARD | ONLY_IF_NAMED
 
@@ -123,4 +128,7 @@ PACKAGES = {
     "sysbench": ["sysbench:sysbench"],
     "tpcc": ["sysbench:sysbench"],
     "vectors": ["python3-numpy", "libopenblas0-serial"],
+    "uptime": ["javac:default-jdk-headless", "libpostgresql-jdbc-java"],
+    "uptime_patroni": ["javac:default-jdk-headless", "libpostgresql-jdbc-java", "etcd:etcd-server", "haproxy"],
+    "proxy_cost": ["pgbouncer"],
 }

@@ -45,7 +45,10 @@ def throughput(
     server: Server, *options: str, clients: int = settings.CLIENTS, seconds: int = settings.SECONDS_EACH
 ) -> float:
     """Transactions a second. The options name the scripts."""
-    output = drive(server, *options, clients=clients, seconds=seconds)
+    return rate_in(drive(server, *options, clients=clients, seconds=seconds))
+
+
+def rate_in(output: str) -> float:
     return float(re.findall(r"^tps = ([\d.]+)", output, re.MULTILINE)[0])
 
 

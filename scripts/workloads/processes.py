@@ -5,7 +5,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import count
@@ -68,6 +68,14 @@ def wait_until(server: Server, condition: str, seconds: float = SETTLE_SECONDS) 
             problem = str(error)
         time.sleep(0.5)
     raise StatementError(server.name, f"{condition}: {problem}")
+
+
+def wait_for(what: str, has_happened: Callable[[], object]) -> None:
+    deadline = time.monotonic() + SETTLE_SECONDS
+    while not has_happened():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited {SETTLE_SECONDS} s for {what}")
+        time.sleep(0.1)
 
 
 def transfer_leaders(session: Session, *, to_this_node: bool) -> None:

@@ -53,6 +53,9 @@ class Server:
     def with_parameters(self, **parameters: str) -> "Server":
         return Server(self.name, conninfo.make_conninfo(self.connection_string, **parameters))
 
+    def parameter(self, name: str) -> str:
+        return str(conninfo.conninfo_to_dict(self.connection_string)[name])
+
     def psql(self, *arguments: str, directory: Path | None = None) -> None:
         command = ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-d", self.connection_string, *arguments]
         done = subprocess.run(command, capture_output=True, text=True, cwd=directory, check=False)
