@@ -9,6 +9,7 @@
 //! The registry is in memory and sends no request. It tells open transactions when to send their heartbeats.
 
 use core_domain::{Key, RangeId, Timestamp, TxnId, TxnStatus};
+use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
@@ -29,6 +30,9 @@ const _: () = assert!(TXN_EXPIRY.as_secs() >= 3 * HEARTBEAT_INTERVAL.as_secs());
 pub(crate) trait Heartbeat: Send + Sync {
     /// Tells its leaders that it is alive, without waiting for them.
     fn heartbeat(self: Arc<Self>);
+
+    /// Completes when the leader has answered, or at once if it has no such lock.
+    fn renew_advisory_locks(self: Arc<Self>) -> BoxFuture<'static, ()>;
 
     /// Its commit or rollback has begun.
     fn is_ending(&self) -> bool;
@@ -80,6 +84,11 @@ impl TxnRegistry {
         let open: Vec<_> = self.open.lock().values().filter_map(Weak::upgrade).collect();
         let mut bytes_left = CLAIMS_BYTES_MAX;
         Some(open.iter().filter_map(|txn| txn.claim(request, &mut bytes_left)).collect())
+    }
+
+    pub async fn renew_advisory_locks(&self) {
+        let open: Vec<_> = self.open.lock().values().filter_map(Weak::upgrade).collect();
+        join_all(open.into_iter().map(Heartbeat::renew_advisory_locks)).await;
     }
 
     pub fn open_count(&self) -> usize {

@@ -1,4 +1,4 @@
-//! What a new leader asks the coordinators about their row locks (rule 27), and how it reaches them.
+//! What a new leader asks the coordinators about their locks (rule 27), and how it reaches them.
 
 use crate::group::Group;
 use crate::lock_horizon::LockHorizon;
@@ -38,6 +38,10 @@ pub trait LockHolders: Send + Sync + 'static {
 
     /// `None` if `node` has not answered in time. It may still get the request.
     async fn claims(&self, node: NodeId, request: &Reclaim) -> Option<Vec<Claim>>;
+
+    /// Has every node renew its advisory locks. False if one has neither answered nor refused the connection: its sessions
+    /// may still rely on their locks.
+    async fn renew_advisory_locks(&self) -> bool;
 
     /// This node's replica of `range`.
     fn group(&self, range: RangeId) -> Option<Arc<dyn Group>>;

@@ -1,10 +1,11 @@
-//! Carries a new leader's request for row locks to the nodes (rule 27).
+//! Carries a new leader's request for locks to the nodes (rule 27).
 
 use crate::routing::range_service::{Envelope, ROWS_SERVICE, Reply, encode};
 use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use core_domain::version::Feature;
 use core_domain::{NodeId, RangeId};
+use futures::future::{join, join_all};
 use std::sync::{Arc, Weak};
 use transactions::{Claim, Group, LockHolders, Reclaim};
 
@@ -31,24 +32,35 @@ impl LockHolders for Coordinators {
         if node == sender.node() {
             return sender.registry.claims(request);
         }
-        let (_, address) =
-            sender.liveness.others().into_iter().find(|(other, _)| *other == node)?;
-        let question = encode(&Envelope::Reclaim { node, request: request.clone() });
-        let timeout = sender.tuning.call_timeout;
-        tokio::select! {
-            biased;
-            reply = sender.call_service(&address, ROWS_SERVICE, question, timeout, &|_| false) => {
-                match reply {
-                    Ok(Reply::Claims(claims)) => claims,
-                    Ok(_) | Err(_) => None,
-                }
-            }
-            () = sender.liveness.falls_silent(node) => None,
+        match ask(&sender, node, &Envelope::Reclaim { node, request: request.clone() }).await? {
+            Reply::Claims(claims) => claims,
+            _ => None,
         }
+    }
+
+    async fn renew_advisory_locks(&self) -> bool {
+        let Some(sender) = &self.0.upgrade() else { return false };
+        let renewals = sender.liveness.others().into_iter().map(|(node, address)| async move {
+            ask(sender, node, &Envelope::RenewAdvisoryLocks).await.is_some()
+                || sender.store.probe(node, &address).await
+        });
+        let (answers, ()) = join(join_all(renewals), sender.registry.renew_advisory_locks()).await;
+        !answers.contains(&false)
     }
 
     fn group(&self, range: RangeId) -> Option<Arc<dyn Group>> {
         Some(self.0.upgrade()?.store.group(range)?)
+    }
+}
+
+/// `None` if `node` has not answered in time.
+async fn ask(sender: &RangeSender, node: NodeId, question: &Envelope) -> Option<Reply> {
+    let (_, address) = sender.liveness.others().into_iter().find(|(other, _)| *other == node)?;
+    let (question, timeout) = (encode(question), sender.tuning.call_timeout);
+    tokio::select! {
+        biased;
+        reply = sender.call_service(&address, ROWS_SERVICE, question, timeout, &|_| false) => reply.ok(),
+        () = sender.liveness.falls_silent(node) => None,
     }
 }
 

@@ -115,6 +115,8 @@ pub(crate) enum Envelope {
     Abandoned {
         txn: TxnId,
     },
+    /// From the system range's new leader. It is answered once they are renewed. Needs cluster version 9.
+    RenewAdvisoryLocks,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -200,6 +202,10 @@ impl Handler for RangeService {
             // Another node may have its address by now.
             Envelope::Reclaim { node, .. } if node != sender.node() => Reply::Claims(None),
             Envelope::Reclaim { request, .. } => Reply::Claims(sender.registry.claims(&request)),
+            Envelope::RenewAdvisoryLocks => {
+                sender.registry.renew_advisory_locks().await;
+                Reply::Claims(None)
+            }
             Envelope::RevokeLease => {
                 *sender.epoch_leases.revoked.lock() = Some(std::time::Instant::now());
                 Reply::LeaseRevoked(sender.node())

@@ -5,7 +5,7 @@ use crate::commit::release::Touched;
 use crate::registry::{HEARTBEAT_INTERVAL, Heartbeat};
 use crate::txn::transaction::Transaction;
 use core_domain::{Key, KvResult};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use replication::RangeDescriptor;
 use std::sync::Arc;
 use transactions::{Claim, Reclaim};
@@ -19,17 +19,22 @@ impl Heartbeat for Transaction {
         self.claim_grants(request, bytes_left)
     }
 
+    fn renew_advisory_locks(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if advisory::has_advisory_locks(&self)
+                && let Err(error) = advisory::renew(&self).await
+            {
+                tracing::debug!(txn = %self.id(), %error, "advisory locks not renewed");
+            }
+        })
+    }
+
     fn heartbeat(self: Arc<Self>) {
         if self.age() < HEARTBEAT_INTERVAL {
             return;
         }
         if advisory::has_advisory_locks(&self) {
-            let txn = self.clone();
-            tokio::spawn(async move {
-                if let Err(error) = advisory::renew(&txn).await {
-                    tracing::debug!(txn = %txn.id(), %error, "advisory locks not renewed");
-                }
-            });
+            tokio::spawn(self.clone().renew_advisory_locks());
         }
         tokio::spawn(send_heartbeats(self));
     }

@@ -144,9 +144,10 @@ async fn advisory_locks_outlive_their_leader_or_their_holder_hears_of_it() {
     assert!(started.elapsed() < Duration::from_secs(12), "{:?}", started.elapsed());
     let [_, rival] = rivals;
     holder.unlock(&[], Unlock::All).await.expect("its lock was taken over");
-    // The one that is cut off gave up before anybody else could have its lock.
+    // Its node refuses connections, so the new leader does not wait for the other holder to give up.
     let taken = rival.lock(&[other], LockMode::Exclusive, WaitPolicy::NoWait).await;
     taken.expect("the holder is gone");
+    tokio::time::sleep(transactions::TXN_EXPIRY + Duration::from_secs(1)).await;
     assert!(matches!(doomed.unlock(&[], Unlock::All).await, Err(KvError::Aborted { .. })));
 
     holder.unlock(std::slice::from_ref(&lock), Unlock::All).await.unwrap();

@@ -4,9 +4,11 @@ use crate::lost_locks::{assert_lost, make_large};
 use crate::support::*;
 use core_domain::planted::{PlantedBug, plant};
 use core_domain::{
-    KvError, KvResult, KvTransaction, LockMode, NodeId, RangeAdmin, RangeId, Unlock, WaitPolicy,
+    Key, KvError, KvResult, KvTransaction, LockMode, NodeId, RangeAdmin, RangeId, Unlock,
+    WaitPolicy,
 };
 use query::SendTuning;
+use replication::SYSTEM_RANGE;
 use std::sync::Arc;
 use std::time::Duration;
 use virtual_time::{apply, simulated};
@@ -83,6 +85,22 @@ async fn a_commit_and_a_waiter_that_meet_the_crash_go_on() {
     let (waited, held) = tokio::join!(waiter, holder);
     assert!(held.is_ok() && waited.is_ok(), "{held:?}, {waited:?}");
     assert_eq!(get(&cluster.kv(5), "a").await.as_deref(), Some("12"));
+}
+
+#[apply(simulated!)]
+async fn advisory_locks_are_granted_as_soon_as_their_holders_have_renewed() {
+    let mut cluster = cluster().await;
+    let (held, free) = ([Key::advisory(1, 0, 7)], [Key::advisory(1, 0, 8)]);
+    let holder = begin(&cluster.kv(4)).await;
+    holder.lock(&held, LockMode::Exclusive, WAIT).await.unwrap();
+    let (leader, began) = (cluster.leader_of(SYSTEM_RANGE).await, tokio::time::Instant::now());
+    cluster.kill(leader, 0).await;
+    let rival = begin(&cluster.kv(5)).await;
+    rival.lock(&free, LockMode::Exclusive, WAIT).await.unwrap();
+    assert!(began.elapsed() < Duration::from_secs(3), "{:?}", began.elapsed());
+    let refused = rival.lock(&held, LockMode::Exclusive, WaitPolicy::NoWait).await;
+    assert!(matches!(refused, Err(KvError::LockNotAvailable { .. })), "{refused:?}");
+    holder.prove_advisory_locks().await.unwrap();
 }
 
 #[apply(simulated!)]

@@ -9,8 +9,9 @@
 //! ```
 //!
 //! A new leader restores a lock that its holder renews, unless the horizon is above the holder's epoch: then another
-//! session may have had the lock in between. It delays new grants for [`TXN_EXPIRY`], so that live holders come first.
-//! Safety does not depend on that delay. A range with one replica has none.
+//! session may have had the lock in between. Before its first grant it has the nodes renew their locks. If one is
+//! silent, or below cluster version 9, it waits [`TXN_EXPIRY`] instead, after which a holder without an answer has ended.
+//! Safety depends on neither. A range with one replica does not wait.
 
 use super::Locker;
 use crate::lock_table::{Acquired, TXN_EXPIRY};
@@ -141,7 +142,25 @@ impl Locker<'_> {
     ) -> bool {
         let left = self.takes_over(admission);
         let patience = deadline.map_or(left, |at| at.saturating_sub(self.now()).min(left));
-        tokio::time::sleep(patience).await;
-        patience == left
+        if left.is_zero() {
+            return true;
+        }
+        tokio::select! {
+            biased;
+            true = self.collect_renewals(admission.term) => true,
+            () = tokio::time::sleep(patience) => patience == left,
+        }
+    }
+
+    /// Returns whether every node has renewed its locks in `term`, or is down.
+    async fn collect_renewals(&self, term: u64) -> bool {
+        let Some(holders) = self.node.holders.get().filter(|holders| holders.can_reclaim()) else {
+            return false;
+        };
+        let mut renewed_in = self.node.horizon.renewed_in.lock().await;
+        if *renewed_in < term && holders.renew_advisory_locks().await {
+            *renewed_in = term;
+        }
+        *renewed_in >= term
     }
 }

@@ -17,6 +17,8 @@ pub(crate) struct Horizon {
     pub newest: AtomicU64,
     /// The term, and the lock table's count of lapses, that the stored value covers.
     pub covered: tokio::sync::Mutex<(u64, u64)>,
+    /// The last term in which all nodes have renewed their locks on request.
+    pub renewed_in: tokio::sync::Mutex<u64>,
 }
 
 fn horizon_key() -> Vec<u8> {
