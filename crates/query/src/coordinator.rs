@@ -208,11 +208,11 @@ impl KvStore for TxnCoordinator {
         self.context.leader_reads.export(export).await
     }
 
-    /// Slow when the transaction is not of this node and now.
     async fn abort(&self, point: &core_domain::CommitPoint) -> KvResult<TxnStatus> {
         self.outcomes.abort(point).await
     }
 
+    /// Slow when the transaction is not of this node and now.
     async fn txn_status(&self, txn: TxnId) -> KvResult<TxnStatus> {
         let status = self.outcomes.outcome_of(txn).await?;
         if let Some(report) = crate::txn::facts::STATUSES.observer() {

@@ -4,6 +4,7 @@
 //! a call is unanswered      while its node answers heartbeats, the call stays open
 //! the range has no leader   `unavailable_timeout`, counted from the last sign of a leader and without this node's own stalls
 //! ... on starved machines   up to `ELECTION_WAIT_MAX`, while a majority of its voters answers heartbeats
+//! ... after a voter's loss  the same: the election may need several rounds
 //! ... during a load         the same: its parts delay votes, and what a new leader must apply
 //! ```
 //!
@@ -48,9 +49,11 @@ impl RangeSender {
 
     /// Whether the range counts as unavailable, given no sign of a leader since `started`.
     pub(crate) fn is_unavailable(&self, descriptor: &RangeDescriptor, started: Instant) -> bool {
+        let has_lost_voter =
+            || descriptor.voters().any(|place| self.liveness.is_silent(place.node));
         let awaits_election = || {
             started.elapsed() < ELECTION_WAIT_MAX
-                && (self.is_starved() || self.was_loading_at(started))
+                && (self.is_starved() || self.was_loading_at(started) || has_lost_voter())
                 && self.hears_majority(descriptor)
         };
         self.time_left(started).is_zero() && !awaits_election()

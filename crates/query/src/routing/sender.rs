@@ -319,6 +319,10 @@ impl RangeSender {
                             | RangeError::EpochAdvanced
                             | RangeError::NotClosed { .. }),
                         )) => return Err(error),
+                        Err(miss @ Miss::Not(_)) => {
+                            self.cache.learn_leader(range, None);
+                            miss
+                        }
                         Err(miss) => miss,
                     }
                 }
@@ -411,10 +415,10 @@ impl RangeSender {
             .or_else(|| self.cache.leader(descriptor.range))
             .filter(|place| place.node != own);
         // Every third attempt goes round, in case what is believed is wrong.
-        if let Some(place) = believed
+        if let Some(place) = &believed
             && attempt % 3 != 2
         {
-            return Some(Target::There(self.liveness.where_now(place)));
+            return Some(Target::There(self.liveness.where_now(place.clone())));
         }
         let others: Vec<&ReplicaPlace> =
             descriptor.voters().filter(|place| place.node != own).collect();
@@ -425,7 +429,9 @@ impl RangeSender {
         let heard = others.iter().copied().filter(|place| !self.liveness.is_silent(place.node));
         let heard: Vec<&ReplicaPlace> = heard.collect();
         let others = if heard.is_empty() { others } else { heard };
-        let place = others[attempt as usize % others.len()].clone();
+        // With a belief, only every third attempt gets here, and would always choose the same of three.
+        let turn = if believed.is_some() { attempt / 3 } else { attempt };
+        let place = others[turn as usize % others.len()].clone();
         Some(Target::There(self.liveness.where_now(place)))
     }
 
