@@ -179,6 +179,11 @@ fn samples(node: &Node) -> Vec<Metric> {
             "Backup chains in which this node has found a missing or damaged file.",
             sql::broken_chains_found(server) as f64,
         ),
+        Metric::gauge(
+            "shanghai_raft_lease_seconds",
+            "The length of the leases that this node's leaders ask for. A failover takes at least so long.",
+            store.lease_length().as_secs_f64(),
+        ),
         Metric::gauge("shanghai_ranges", "Replicas of ranges on this node.", groups.len() as f64),
         Metric::gauge("shanghai_ranges_led", "Ranges that this node leads and serves.", led as f64),
         Metric::gauge(
