@@ -12,7 +12,7 @@ use crate::session::{self, Error, Session, require};
 use crate::timeline::{self, Failure, Log, now_ms};
 use crate::workloads::drills::{self, Drill};
 use crate::workloads::{self, AnyWorkload, Table, restore};
-use crate::world::{World, sleep_ms};
+use crate::world::{Proxy, World, sleep_ms};
 use core_domain::Timestamp;
 use core_domain::probes::CodeProbe;
 use core_domain::record::FORMAT;
@@ -132,19 +132,22 @@ impl Run {
     async fn load(&self) {
         let (began_ms, began) = (now_ms(), processor_time());
         self.report.borrow_mut().load_began_ms = began_ms;
-        join_all(
-            (1..)
-                .zip(&self.schedule.clients)
-                .map(|(number, client)| self.be(client, number, began_ms)),
-        )
+        let clients = &self.schedule.clients;
+        let proxy =
+            clients.iter().any(|it| it.uses_proxy).then(|| Rc::new(Proxy::start(self.world)));
+        join_all((1..).zip(clients).map(|(number, client)| {
+            let mut session = self.new_session(number, client.prepares);
+            session.proxy = proxy.clone().filter(|_| client.uses_proxy);
+            self.be(client, session, began_ms)
+        }))
         .await;
         let mut report = self.report.borrow_mut();
         report.load_ms = now_ms() - began_ms;
         report.load_processor_ms = (processor_time() - began).as_millis() as u64;
     }
 
-    async fn be(&self, client: &Client, number: usize, began_ms: u64) {
-        let (name, mut session) = (&client.workload, self.new_session(number, client.prepares));
+    async fn be(&self, client: &Client, mut session: Session, began_ms: u64) {
+        let name = &client.workload;
         let workload = &self.workloads[name];
         session.uses_two_phases =
             workload.tables().iter().any(|table| table.layout.features.prepared);
@@ -162,7 +165,6 @@ impl Run {
             self.count(name, outcome.is_ok());
             self.report.borrow_mut().load_operations += 1;
             if let Err(error) = outcome
-                && !error.is_transient()
                 && !workload.expects(&error)
             {
                 fail_with(name, &error);

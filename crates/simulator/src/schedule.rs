@@ -104,6 +104,9 @@ pub struct Client {
     pub workload: String,
     /// It uses the extended protocol, and keeps its statements.
     pub prepares: bool,
+    /// Then its steps' machines do not matter.
+    #[serde(default)]
+    pub uses_proxy: bool,
     /// One after the other. A client that has fallen behind skips some.
     pub steps: Vec<Step>,
 }

@@ -6,7 +6,7 @@ use crate::faults::causes::{Attempt, is_for_room};
 use crate::inspect::eventually;
 use crate::timeline::{self, now_ms};
 use crate::workloads::Table;
-use crate::world::{Hold, Machine, Process, World, sleep_ms};
+use crate::world::{Hold, Machine, Proxy, World, sleep_ms};
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,6 +14,7 @@ use std::rc::Rc;
 use testkit::check::Outcome;
 use testkit::protocol::{self, Reply, Report};
 use tokio::io::DuplexStream;
+use tokio_util::sync::CancellationToken;
 
 /// Longer than any `statement_timeout` plus the wait for an unknown outcome.
 const HANG_SECONDS: u64 = 60;
@@ -30,8 +31,10 @@ const UNWOUND: &str = "internal error: the session panicked";
 pub const DATABASE: &str = "shanghai";
 
 /// What faults and concurrency may cause in any statement (docs/reference/transactions.md). Each must have its [cause](crate::faults::causes).
-const TRANSIENT: &[&str] =
-    &["40001", "40003", "40P01", "55P03", "57014", "57P01", "57P02", "57P03", "58030", "72000"];
+const TRANSIENT: &[&str] = &[
+    "08006", "08007", "40001", "40003", "40P01", "55P03", "57014", "57P01", "57P02", "57P03",
+    "58030", "72000",
+];
 
 const WRITE_TAGS: [&str; 4] = ["INSERT", "UPDATE", "DELETE", "COPY"];
 
@@ -127,6 +130,8 @@ pub struct Session {
     pub tables: Rc<[Table]>,
     /// Half of its writing transactions commit through PREPARE TRANSACTION.
     pub uses_two_phases: bool,
+    /// With it, the session has one connection, and the proxy chooses its machine.
+    pub proxy: Option<Rc<Proxy>>,
     prepares: bool,
     database: String,
     machine: usize,
@@ -136,7 +141,8 @@ pub struct Session {
 
 struct Connection {
     protocol: protocol::Connection<DuplexStream>,
-    process: &'static Process,
+    /// Cancelled when the process at its other end has ended.
+    ended: CancellationToken,
     /// `None` outside a transaction block.
     block: Option<Block>,
     /// The names of the prepared statements, by their texts.
@@ -161,6 +167,7 @@ impl Session {
             client,
             tables,
             uses_two_phases: false,
+            proxy: None,
             prepares,
             database,
             machine: 0,
@@ -177,19 +184,30 @@ impl Session {
     /// Later statements go to the `nth` machine, outside a transaction block and at `strong`.
     pub async fn use_machine(&mut self, nth: usize) -> Result<()> {
         let machine = self.world.machine(nth);
-        self.machine = machine.index;
-        self.connections.retain(|_, connection| !connection.process.ended.is_cancelled());
+        if self.proxy.is_none() || self.connections.is_empty() {
+            self.machine = machine.index;
+        }
+        self.connections.retain(|_, connection| !connection.ended.is_cancelled());
         if !self.connections.contains_key(&self.machine) {
-            let process =
-                machine.process().filter(|_| self.world.admits_clients.get()).ok_or(Error::Lost)?;
-            let connection = Connection::new(process, &self.database).ok_or(Error::Lost)?;
+            let connection = self.connect(machine).ok_or(Error::Lost)?;
             self.connections.insert(self.machine, connection);
             self.receive("connect").await?;
         }
         self.set_consistency(ConsistencyLevel::Strong).await
     }
 
-    /// The same, without the seed's short timeouts.
+    fn connect(&self, machine: &Machine) -> Option<Connection> {
+        if !self.world.admits_clients.get() {
+            return None;
+        }
+        let (socket, ended) = match &self.proxy {
+            Some(proxy) => (proxy.connect()?, CancellationToken::new()),
+            None => (machine.process()?.connect()?, machine.process()?.ended.clone()),
+        };
+        Some(Connection::new(socket, ended, &self.database))
+    }
+
+    /// As [`use_machine`](Self::use_machine), without the seed's short timeouts.
     pub async fn use_patiently(&mut self, nth: usize) -> Result<()> {
         self.use_machine(nth).await?;
         self.run("SET statement_timeout = '30s'; SET lock_timeout = 0").await.map(drop)
@@ -363,7 +381,7 @@ impl Session {
             block_began_ms: connection.block.map(|block| block.began_ms),
             is_eventual: connection.consistency == ConsistencyLevel::Eventual,
         };
-        let ended = &connection.process.ended;
+        let ended = connection.ended.clone();
         let received = tokio::select! {
             biased;
             // First: what a process has sent in its last millisecond may follow its end.
@@ -404,20 +422,20 @@ async fn run_for(machine: &Machine, mut seconds: u64) {
 }
 
 impl Connection {
-    fn new(process: &'static Process, database: &str) -> Option<Self> {
-        let mut protocol = protocol::Connection::new(process.connect()?);
+    fn new(socket: DuplexStream, ended: CancellationToken, database: &str) -> Self {
+        let mut protocol = protocol::Connection::new(socket);
         protocol.start_up(&[("user", "shanghai"), ("database", database)]);
         let (prepared, consistency, token, notifications) = Default::default();
-        Some(Self {
+        Self {
             protocol,
-            process,
+            ended,
             block: None,
             prepared,
             parses: 0,
             consistency,
             token,
             notifications,
-        })
+        }
     }
 
     async fn receive(&mut self) -> Result<Answer> {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | 53100, and 53200 for the disk | A disk is nearly full, and the statement does more than delete. |
 //! | 72000 | The statement reads a past near or beyond `gc_retention`, or its transaction has met a fault. |
-//! | 57P01, 57P03 | A fault |
+//! | 08006, 08007, 57P01, 57P03 | A fault |
 //! | 40003, 57P02, 58030 | A fault or a fail point; for 58030 also an `unavailable_timeout` below an election's time, or a merge that is awaited |
 //! | 55P03 | NOWAIT, or `lock_timeout` has passed. |
 //! | 57014 | `statement_timeout` has passed. |
@@ -95,7 +95,9 @@ impl Attempt<'_> {
             }
             _ if is_for_room(error) => (met(Cause::FullDisk), "a full disk"),
             "72000" => (self.reads_collected_past(plan) || met(Cause::Fault), "an old snapshot"),
-            "57P01" | "57P03" => (met(Cause::Fault), "a node that stops or starts"),
+            "08006" | "08007" | "57P01" | "57P03" => {
+                (met(Cause::Fault), "a node that stops or starts")
+            }
             "58030"
                 if plan.duration_ms("unavailable_timeout").is_some_and(|ms| ms < ELECTION_MS) =>
             {

@@ -1,6 +1,6 @@
 //! Each seed turns on its own subset of the faults. A fault that is always there hides the bugs that need its absence.
 
-use super::{Direction, Fault, Injection, Intervention, Target};
+use super::{CUE_WAIT_MS_MAX, Direction, Fault, Injection, Intervention, Target};
 use crate::dice::Dice;
 use crate::schedule::{ClusterPlan, Cue, Noise, Services, TimedFault};
 use core_domain::fail_points::FailPoint;
@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 const MACHINES_MAX: usize = 60;
 /// The clients go on at least so long after a fault has begun.
 const AFTERMATH_MS: u64 = 2000;
+/// A node has started and caught up within it.
+const RECOVERY_MS: u64 = 3000;
 
 /// In how many of a hundred seeds a kind of fault is on, and how to make one.
 type Kind = (u64, fn(&mut Dice) -> Fault);
@@ -101,6 +103,8 @@ pub struct Wishes {
     pub has_backups: bool,
     /// No faults but fail points.
     pub is_calm: bool,
+    /// One node fails at a time, and nothing else goes wrong.
+    pub keeps_majority: bool,
     /// Each for one kind of request, or for all.
     pub fail_points: BTreeSet<(FailPoint, Option<&'static str>)>,
     /// These are not left to chance.
@@ -113,6 +117,9 @@ pub fn choose(
     wishes: &Wishes,
     duration_ms: u64,
 ) -> Vec<TimedFault> {
+    if wishes.keeps_majority {
+        return single_failures(dice, duration_ms);
+    }
     let mut faults =
         if wishes.is_calm { Vec::new() } else { episodes(dice, cluster, wishes, duration_ms) };
     let percent = dice.pick(&[0, 10, 30]);
@@ -132,6 +139,27 @@ pub fn choose(
         let at_ms = dice.within(0..=2 * duration_ms).min(duration_ms);
         let (lasts_ms, fault) = (dice.scaled(20..=3000), Fault::Operator(Intervention::Upgrade));
         faults.push(TimedFault { at_ms, cue: None, lasts_ms, fault });
+    }
+    faults
+}
+
+/// The cluster has time to recover from each before the next.
+fn single_failures(dice: &mut Dice, duration_ms: u64) -> Vec<TimedFault> {
+    let (mut at_ms, mut faults) = (dice.within(500..=1500), Vec::new());
+    while at_ms < duration_ms {
+        let probe = dice.chance(40).then(|| dice.pick(&CUES[..3]));
+        let target = probe.map_or_else(|| target(dice), Target::AtProbe);
+        let fault = dice.pick(&[
+            Fault::Crash { target, has_power: true },
+            Fault::Crash { target, has_power: false },
+            Fault::Pause(target),
+            Fault::Restart(target),
+            Fault::Cut { target, peer: None, direction: Direction::Both },
+        ]);
+        let is_long = dice.chance(30);
+        let lasts_ms = duration(dice, is_long);
+        faults.push(TimedFault { at_ms, cue: probe.map(Cue::Probe), lasts_ms, fault });
+        at_ms += probe.map_or(0, |_| CUE_WAIT_MS_MAX) + lasts_ms + RECOVERY_MS;
     }
     faults
 }

@@ -81,6 +81,7 @@ pub enum Reader {
 
 impl Workload for Bank {
     const NAME: &'static str = "bank";
+    const SUITS_PROXY: bool = true;
     const EXPECTED: &'static [&'static str] = &["P0002"];
     type Operation = Operation;
 

@@ -55,6 +55,7 @@ pub enum Operation {
 
 impl Workload for Batches {
     const NAME: &'static str = "batches";
+    const SUITS_PROXY: bool = true;
     /// A large transaction on a full disk.
     const EXPECTED: &'static [&'static str] = &["53200"];
     const FAIL_POINTS: FailPoints = &[(FailPoint::RequestOvertaken, Some("bulk write"))];

@@ -64,6 +64,7 @@ enum Action {
 
 impl Workload for Causal {
     const NAME: &'static str = "causal";
+    const SUITS_PROXY: bool = true;
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {

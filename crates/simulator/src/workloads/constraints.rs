@@ -146,6 +146,7 @@ impl Rule {
 
 impl Workload for Constraints {
     const NAME: &'static str = "constraints";
+    const SUITS_PROXY: bool = true;
     /// Violations, and a rule that exists already.
     const EXPECTED: &'static [&'static str] =
         &["23503", "23505", "23514", "23P01", "42710", "42P07"];

@@ -47,6 +47,7 @@ pub enum Action {
 
 impl Workload for Lists {
     const NAME: &'static str = "lists";
+    const SUITS_PROXY: bool = true;
     const FAIL_POINTS: FailPoints = &[(FailPoint::HoldersPresumedDead, None)];
     type Operation = Operation;
 

@@ -45,6 +45,7 @@ pub struct Operation {
 
 impl Workload for Locks {
     const NAME: &'static str = "locks";
+    const SUITS_PROXY: bool = true;
     const FAIL_POINTS: FailPoints =
         &[(FailPoint::HoldersPresumedDead, None), (FailPoint::TableClaimMissed, None)];
     type Operation = Operation;

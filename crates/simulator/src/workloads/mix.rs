@@ -1,8 +1,8 @@
 //! Which workloads a seed runs, and each client's steps.
 
 use super::{
-    AnyWorkload, CROSSERS, Erased, Kind, OWNERS, Table, Workload, bank::Bank, features::CHECKERS,
-    migrations::Migrations,
+    AnyWorkload, CROSSERS, Erased, Kind, OWNERS, Table, UPTIME, Workload, bank::Bank,
+    features::CHECKERS, migrations::Migrations, ranges::Ranges,
 };
 use crate::dice::Dice;
 use crate::faults::Wishes;
@@ -11,6 +11,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 const BUSY_MS: u64 = 10_000;
+/// Of the seeds whose cluster suits it.
+const UPTIME_PERCENT: u64 = 15;
 
 #[derive(Default)]
 pub struct Mix {
@@ -31,6 +33,41 @@ struct Pace {
 
 impl Mix {
     pub fn choose(root: &Dice, cluster: &mut ClusterPlan, duration_ms: u64) -> Self {
+        let dice = &mut root.fork("proxy");
+        if dice.chance(UPTIME_PERCENT)
+            && let Some(mix) = Self::without_errors(dice, cluster, duration_ms)
+        {
+            return mix;
+        }
+        let mut mix = Self::of_any_workloads(root, cluster, duration_ms);
+        let percent = if cluster.starts_on_previous_release { 0 } else { dice.pick(&[0, 0, 60]) };
+        for client in &mut mix.clients {
+            let suits = OWNERS.iter().any(|kind| kind.name == client.workload && kind.suits_proxy);
+            client.uses_proxy = suits && dice.chance(percent);
+        }
+        mix
+    }
+
+    fn without_errors(
+        dice: &mut Dice,
+        cluster: &mut ClusterPlan,
+        duration_ms: u64,
+    ) -> Option<Self> {
+        let mut mix = Self::default();
+        let pace = Pace { clients: 6, gap_ms_max: dice.pick(&[20, 120]), duration_ms };
+        if !mix.add(UPTIME, dice, cluster, pace) {
+            return None;
+        }
+        mix.clients.iter_mut().for_each(|client| client.uses_proxy = true);
+        if dice.chance(50) {
+            let pace = Pace { clients: 1, gap_ms_max: 800, duration_ms };
+            mix.add(Kind::of::<Ranges>(), dice, cluster, pace);
+        }
+        mix.wishes.keeps_majority = true;
+        Some(mix)
+    }
+
+    fn of_any_workloads(root: &Dice, cluster: &mut ClusterPlan, duration_ms: u64) -> Self {
         let (dice, mut mix) = (&mut root.fork("mix"), Self::default());
         let mut wanted = dice.pick(&[1, 2, 2, 3, 4]);
         while wanted > 0 {
@@ -92,7 +129,7 @@ impl Mix {
         for _ in 0..pace.clients {
             let steps = steps(workload, dice, self.clients.len(), pace);
             let (workload, prepares) = (name.to_owned(), dice.chance(50));
-            self.clients.push(Client { workload, prepares, steps });
+            self.clients.push(Client { workload, prepares, uses_proxy: false, steps });
         }
     }
 }

@@ -21,6 +21,7 @@
 //! | `feeds.rs` | A slot's stream is the history, at the same positions from every node. A subscription applies each transaction once. |
 //! | `expiry.rs` | Every expired row goes, and none whose life was extended. |
 //! | `vectors.rs` | A vector index has each row of a snapshot once, and no other. |
+//! | `uptime.rs` | Behind the proxy, clients on disjoint rows get no error while a majority lives. It has seeds of its own. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
 //!
@@ -61,6 +62,7 @@ pub mod restore;
 mod sequences;
 mod snapshots;
 mod table;
+mod uptime;
 mod vectors;
 
 pub use mix::Mix;
@@ -86,6 +88,10 @@ pub trait Workload: Serialize + DeserializeOwned + 'static {
     const NAME: &'static str;
     /// The SQLSTATEs, or their classes, that its operations may get besides the transient ones. Any other fails the run.
     const EXPECTED: &'static [&'static str] = &[];
+    /// Whether its operations may get transient errors.
+    const MAY_FAIL: bool = true;
+    /// Whether its promise holds for clients whose sessions move between nodes.
+    const SUITS_PROXY: bool = false;
     /// Those that threaten its promise most, each for one kind of request or for all. Seeds with this workload favor them.
     const FAIL_POINTS: FailPoints = &[];
     /// The longest pause of its client, if it is the checker of a feature.
@@ -170,6 +176,8 @@ const OWNERS: &[Kind] = &[
     Kind::of::<vectors::Vectors>(),
 ];
 
+const UPTIME: Kind = Kind::of::<uptime::Uptime>();
+
 /// Those that work on the others' tables, and in how many of a hundred seeds.
 const CROSSERS: &[(u64, Kind)] = &[
     (60, Kind::of::<ranges::Ranges>()),
@@ -232,7 +240,7 @@ impl<W: Workload> AnyWorkload for Erased<W> {
     }
 
     fn expects(&self, error: &Error) -> bool {
-        error.is_one_of(W::EXPECTED)
+        W::MAY_FAIL && error.is_transient() || error.is_one_of(W::EXPECTED)
     }
 
     fn run<'a>(
@@ -270,6 +278,7 @@ struct Kind {
     name: &'static str,
     fail_points: FailPoints,
     gap_ms_max: u64,
+    suits_proxy: bool,
     choose: fn(&mut Dice, &ClusterPlan) -> Option<Box<dyn AnyWorkload>>,
     load: fn(&Value) -> serde_json::Result<Box<dyn AnyWorkload>>,
 }
@@ -280,6 +289,7 @@ impl Kind {
             name: W::NAME,
             fail_points: W::FAIL_POINTS,
             gap_ms_max: W::GAP_MS_MAX,
+            suits_proxy: W::SUITS_PROXY,
             choose: |dice, cluster| Some(Box::new(Erased(W::choose(dice, cluster)?))),
             load: |config| Ok(Box::new(Erased(W::deserialize(config)?))),
         }
@@ -294,7 +304,12 @@ pub fn rank(name: &str) -> Option<usize> {
 pub fn load(name: &str, config: &Value) -> anyhow::Result<Box<dyn AnyWorkload>> {
     let crossers = CROSSERS.iter().map(|(_, kind)| kind);
     let checkers = features::CHECKERS.iter().map(|(_, kind)| kind);
-    let kind = OWNERS.iter().chain(crossers).chain(checkers).find(|kind| kind.name == name);
+    let kind = OWNERS
+        .iter()
+        .chain([&UPTIME])
+        .chain(crossers)
+        .chain(checkers)
+        .find(|kind| kind.name == name);
     Ok((kind.with_context(|| format!("there is no workload {name}"))?.load)(config)?)
 }
 

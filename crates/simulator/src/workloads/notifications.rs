@@ -26,6 +26,7 @@ pub enum Operation {
 
 impl Workload for Notifications {
     const NAME: &'static str = "notifications";
+    const SUITS_PROXY: bool = true;
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {

@@ -38,6 +38,7 @@ pub enum Operation {
 
 impl Workload for OnCall {
     const NAME: &'static str = "on_call";
+    const SUITS_PROXY: bool = true;
     /// TRUNCATE during a concurrent index build.
     const EXPECTED: &'static [&'static str] = &["55006"];
     const FAIL_POINTS: FailPoints = &[(FailPoint::TableClaimMissed, None)];

@@ -57,6 +57,7 @@ pub enum Ending {
 
 impl Workload for Outcomes {
     const NAME: &'static str = "outcomes";
+    const SUITS_PROXY: bool = true;
     const FAIL_POINTS: FailPoints =
         &[(FailPoint::WriterPresumedDead, None), (FailPoint::RequestDelayed, Some("prewrite"))];
     type Operation = Operation;

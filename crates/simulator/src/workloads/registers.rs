@@ -38,6 +38,7 @@ pub enum Operation {
 
 impl Workload for Registers {
     const NAME: &'static str = "registers";
+    const SUITS_PROXY: bool = true;
     type Operation = Operation;
 
     fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {

@@ -62,6 +62,7 @@ impl Sequences {
 
 impl Workload for Sequences {
     const NAME: &'static str = "sequences";
+    const SUITS_PROXY: bool = true;
     /// TRUNCATE during a concurrent index build.
     const EXPECTED: &'static [&'static str] = &["55006"];
     type Operation = Operation;

@@ -10,6 +10,7 @@
 //! disk.rs       the engine, and its faults
 //! network.rs    links, and packets on their way
 //! transport.rs  a process's connections and calls
+//! proxy.rs      the proxy, and its connections to the nodes
 //! bucket.rs     the object store
 //! ```
 //!
@@ -20,11 +21,13 @@ mod disk;
 mod machine;
 mod network;
 mod process;
+mod proxy;
 mod transport;
 
 pub use disk::Disk;
 pub use machine::Machine;
 pub use process::{Process, Serving};
+pub use proxy::Proxy;
 
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;

@@ -1,5 +1,6 @@
 //! Seeds of the simulator, and hand-written tests on its clusters.
 
+mod failover;
 mod isolation;
 mod online_indexes;
 mod planted;
