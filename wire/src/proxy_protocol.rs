@@ -111,8 +111,8 @@ pub(crate) enum Report {
     Status(Status),
     /// The transaction's `now()`, and its sequence values since the last such report.
     Volatile(Sealed),
-    /// Where the open block would commit.
-    Expected(Sealed),
+    /// Where the block's running transaction would commit, whenever that changes.
+    Expected(Option<Sealed>),
     /// The ReadyForQuery that follows answers everything before this position.
     Ready(u64),
     /// The node has handled everything before this position. It may overtake other messages.

@@ -32,5 +32,8 @@ async fn ready(State(view): State<ProxyView>) -> (StatusCode, &'static str) {
 }
 
 async fn metrics(State(view): State<ProxyView>) -> Result<String, StatusCode> {
-    TextEncoder::new().encode_to_string(&view().1).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+    let (_, mut families) = view();
+    // The encoder refuses a family without samples.
+    families.retain(|family| !family.get_metric().is_empty());
+    TextEncoder::new().encode_to_string(&families).map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
 }

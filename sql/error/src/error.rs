@@ -171,6 +171,12 @@ impl SqlError {
         Self::new("XX000", message)
     }
 
+    /// Whether a fault of the cluster has cost the transaction a row or table lock, and no other transaction is the cause.
+    pub fn is_lost_lock(&self) -> bool {
+        self.sqlstate == crate::sqlstate::SERIALIZATION_FAILURE
+            && self.message.ends_with(" lock was lost")
+    }
+
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.detail = Some(detail.into());
         self

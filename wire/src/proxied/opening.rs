@@ -3,8 +3,9 @@
 use super::permits::Desk;
 use super::reports::Escort;
 use crate::authentication::Applicant;
-use crate::channel::Channel;
+use crate::channel::{Channel, Frame};
 use crate::connection::Connection;
+use crate::encoding::convert_texts;
 use crate::failure::Failure;
 use crate::listeners::Peer;
 use crate::proxy_protocol::{
@@ -72,11 +73,11 @@ impl Door {
         point: Option<&Sealed>,
     ) -> Result<Opened, Failure> {
         let desk = Arc::<Desk>::default();
-        let Reopened { mut session, login, predecessor } =
-            self.sql.reopen(ticket, desk.clone()).await?;
-        let has_committed = session.resolve_commit(token, point).await?;
+        let mut reopened = self.sql.reopen(ticket, desk.clone()).await?;
+        let has_committed = reopened.resolve_commit(token, point).await?;
         let mut token = channel.out.blank();
-        for (name, value) in session.parameters().iter().filter(|(name, _)| name == "causal_token")
+        for (name, value) in
+            reopened.session.parameters().iter().filter(|(name, _)| name == "causal_token")
         {
             token.parameter_status(name, value);
         }
@@ -89,15 +90,17 @@ impl Door {
         }
         let Move { arrival, position, unnamed, start } = proxy_protocol::decode(&frame.body)?;
         let is_lost = matches!(arrival.transaction, Sequel::Lost { .. });
-        session.restore(&arrival).await?;
+        reopened.restore(&arrival).await?;
         let mut statement = None;
-        if let Some(Ok(Message::Parse { sql, types, .. })) =
-            unnamed.as_ref().map(|body| frontend::decode(b'P', body))
+        if let Some(mut parse) = unnamed.map(|body| Frame { tag: b'P', body, refusal: None })
+            && convert_texts(&mut parse, reopened.session.client_encoding()).is_ok()
+            && let Ok(Message::Parse { sql, types, .. }) = frontend::decode(parse.tag, &parse.body)
         {
             // It may have failed on the last node too.
-            statement = session.prepare(sql, &Vec::from_iter(types.iter())).await.ok();
+            statement = reopened.session.prepare(sql, &Vec::from_iter(types.iter())).await.ok();
         }
-        session.arrive(predecessor, arrival).await?;
+        reopened.arrive(arrival).await?;
+        let Reopened { session, login, .. } = reopened;
         let (key, ticket) = (session.backend_key(), session.ticket(&login));
         channel.out.encoding = session.client_encoding();
         Report::Resumed { key, ticket }.write(&mut channel.out.bytes);

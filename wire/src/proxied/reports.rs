@@ -48,7 +48,7 @@ impl Connection {
         let Some(proxy) = &mut self.channel.proxy else { return };
         proxy.ends_request = matches!(tag, b'Q' | b'S' | b'F');
         if std::mem::take(&mut proxy.has_expected_permit) {
-            self.session.permit_expected_commit(true);
+            self.session.reporter().permit_expected_commit(true);
         }
     }
 
@@ -56,7 +56,7 @@ impl Connection {
     #[inline]
     pub(crate) fn report_statement_end(&mut self) {
         if self.escort.is_some() {
-            self.session.permit_expected_commit(false);
+            self.session.reporter().permit_expected_commit(false);
             self.report_state();
         }
     }
@@ -69,7 +69,7 @@ impl Connection {
         if escort.reported.replace(status) != Some(status) {
             self.report(&Report::Status(status));
         }
-        let changes = self.session.take_changes();
+        let changes = self.session.reporter().take_changes();
         if !changes.is_empty() {
             self.report(&Report::Changes(changes));
         }
@@ -81,7 +81,7 @@ impl Connection {
         let Some(position) = self.channel.proxy.as_ref().map(|proxy| proxy.position) else {
             return;
         };
-        let (volatile, expected) = self.session.end_request();
+        let (volatile, expected) = self.session.reporter().end_request();
         self.report_state();
         for report in
             volatile.map(Report::Volatile).into_iter().chain(expected.map(Report::Expected))
@@ -142,7 +142,7 @@ impl Connection {
             let encode = |asked: Asked| -> sql::Rehearsal {
                 Box::new(move |session, outcome| encode_outcome(&asked, outcome, session))
             };
-            self.session.rehearse_with(asked().map(encode));
+            self.session.reporter().rehearse_with(asked().map(encode));
         }
     }
 
@@ -157,7 +157,7 @@ impl Connection {
                 Some(None) => out.portal_suspended(),
                 None => {}
             }
-            self.session.expect_reply(out.bytes);
+            self.session.reporter().expect_reply(out.bytes);
         }
     }
 }

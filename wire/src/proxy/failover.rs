@@ -96,6 +96,11 @@ impl Relay {
             && self.permitted.as_ref().is_none_or(has_outcome)
     }
 
+    /// Whether it could move unnoticed after one more crash.
+    pub fn can_retry(&self) -> bool {
+        self.crashes < CRASHES_MAX && self.can_move_unnoticed()
+    }
+
     fn can_replay(&self) -> bool {
         self.progress.status.mobility == Mobility::Free
             && !self.cannot_replay

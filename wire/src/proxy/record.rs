@@ -24,6 +24,9 @@ pub(super) struct Record {
     start: u64,
     /// The body of the Parse of the unnamed statement at `start`. Empty if there is none.
     unnamed: Vec<u8>,
+    /// The end of the last request that has failed and may have skipped such a Parse. No statement from before it moves.
+    doubtful_until: u64,
+    has_failed: bool,
     pub checkpoint: u64,
     pub answered: u64,
     confirmed: u64,
@@ -91,7 +94,7 @@ impl Record {
     }
 
     pub fn note_error(&mut self) {
-        self.is_copying = false;
+        (self.is_copying, self.has_failed) = (false, true);
     }
 
     pub fn confirm(&mut self, position: u64) {
@@ -102,6 +105,12 @@ impl Record {
     }
 
     pub fn answer(&mut self, position: u64) {
+        if std::mem::take(&mut self.has_failed) {
+            let request = &self.bytes[self.offset(self.answered)..self.offset(position)];
+            if self.answered < self.start || last_unnamed(request).is_some() {
+                self.doubtful_until = position;
+            }
+        }
         self.answered = position.min(self.end);
         self.confirm(position);
         while self.requests.pop_front_if(|(end, _)| *end <= position).is_some() {}
@@ -124,8 +133,9 @@ impl Record {
     }
 
     pub fn unnamed_at(&self, position: u64) -> Option<Bytes> {
-        let before = &self.bytes[..self.offset(position)];
-        let body = last_unnamed(before).unwrap_or(&self.unnamed);
+        let (doubted, end) = (self.doubted_bytes(position), self.offset(position));
+        let before: &[u8] = if doubted.is_some() { &[] } else { &self.unnamed };
+        let body = last_unnamed(&self.bytes[doubted.unwrap_or(0)..end]).unwrap_or(before);
         (!body.is_empty()).then(|| Bytes::copy_from_slice(body))
     }
 
@@ -142,9 +152,17 @@ impl Record {
         (position.saturating_sub(self.start) as usize).min(self.bytes.len())
     }
 
+    /// The offset of `doubtful_until`, if that lies between the start and `position`.
+    fn doubted_bytes(&self, position: u64) -> Option<usize> {
+        (self.start..=position)
+            .contains(&self.doubtful_until)
+            .then(|| self.offset(self.doubtful_until))
+    }
+
     fn discard_until(&mut self, position: u64) {
-        let count = self.offset(position);
-        if let Some(body) = last_unnamed(&self.bytes[..count]) {
+        let (doubted, count) = (self.doubted_bytes(position), self.offset(position));
+        let changed = last_unnamed(&self.bytes[doubted.unwrap_or(0)..count]);
+        if let Some(body) = changed.or(doubted.map(|_| &[][..])) {
             self.unnamed.clear();
             self.unnamed.shrink_to(IDLE_CAPACITY);
             self.unnamed.extend_from_slice(body);
@@ -207,6 +225,24 @@ mod tests {
         assert_eq!(record.only_request_is_complete(), Some(true));
         assert_eq!(record.unnamed_at(idle).as_deref(), Some(&b"\0select 1\0\0\0"[..]));
         assert_eq!(record.unnamed_at(record.end), None);
+    }
+
+    #[test]
+    fn a_parse_that_may_have_been_skipped_does_not_move() {
+        let mut record = Record::default();
+        for (tag, has_failed, moves) in
+            [(b'P', false, true), (b'B', true, true), (b'P', true, false), (b'P', false, true)]
+        {
+            record.push(&message(tag, b"\0select 1\0\0\0"));
+            record.push(&message(b'S', b""));
+            if has_failed {
+                record.note_error();
+            }
+            record.answer(record.end);
+            assert_eq!(record.unnamed_at(record.end).is_some(), moves);
+            record.set_checkpoint(record.end);
+            assert_eq!(record.unnamed_at(record.end).is_some(), moves);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! since, and a digest of what the client has seen since. After a move it *catches up*: it withholds the new node's output until that
 //! is as long as what the client has seen, and goes on only if the digests match.
 
+use super::link::read_error;
 use super::record::{KEPT_BYTES_MAX, Record};
 use super::transcript::Transcript;
 use crate::outgoing::MESSAGE_BYTES_MAX;
@@ -17,6 +18,9 @@ use std::collections::BTreeMap;
 const WHOLE_BYTES_MAX: usize = 64 << 10;
 /// A session with more state does not move.
 const STATE_BYTES_MAX: usize = 16 << 20;
+/// They have ended a wait. Nothing would end it in a replay.
+const INTERRUPTIONS: [&str; 3] =
+    [sqlstate::QUERY_CANCELED, sqlstate::DEADLOCK_DETECTED, sqlstate::LOCK_NOT_AVAILABLE];
 const TERMINATE: &[u8] = b"X\0\0\0\x04";
 const TOKEN_NAME: &[u8] = b"causal_token\0";
 
@@ -27,6 +31,8 @@ pub(super) enum Stop {
     Leaving,
     /// The replay differs from what the client has seen.
     Diverged,
+    /// The transaction has lost a lock, and the client has not been told.
+    LostLock,
     /// The session is over, and the client has been told why if it can be.
     Ended,
     Broken(SqlError),
@@ -255,7 +261,9 @@ impl Relay {
                 return self.handle_report(proxy_protocol::decode(body).map_err(Stop::Broken)?);
             }
             // It is no part of the transcript, because the causal token differs in a replay.
-            b'S' if is_new => self.forward_parameter(message),
+            b'S' if is_new || !self.is_within_message && !body.starts_with(TOKEN_NAME) => {
+                self.forward_parameter(message);
+            }
             b'S' => {}
             b'E' if body.starts_with(b"SFATAL\0") || body.starts_with(b"SPANIC\0") => {
                 if !self.is_within_message {
@@ -263,15 +271,23 @@ impl Relay {
                 }
                 return Err(Stop::Ended);
             }
+            b'E' if is_new && read_error(body).is_lost_lock() && self.can_retry() => {
+                return Err(Stop::LostLock);
+            }
             _ => self.show(message)?,
         }
         match tag {
             b'Z' if is_new => self.note_ready(body.first().copied().unwrap_or(b'I')),
             b'G' if is_new => self.record.note_copy(),
-            b'E' if is_new => self.record.note_error(),
+            b'E' if is_new => self.note_error(body),
             _ => {}
         }
         Ok(())
+    }
+
+    fn note_error(&mut self, body: &[u8]) {
+        self.record.note_error();
+        self.cannot_replay |= INTERRUPTIONS.contains(&&*read_error(body).sqlstate);
     }
 
     pub fn forward_parameter(&mut self, message: &[u8]) {
@@ -315,7 +331,7 @@ impl Relay {
                 self.progress.volatile.push(piece);
             }
             Report::Volatile(_) => {}
-            Report::Expected(point) => self.expected = Some(point),
+            Report::Expected(point) => self.expected = point,
             Report::Consumed(position) => match &self.catch_up {
                 Some(catch_up) if position >= catch_up.until => return Err(Stop::Diverged),
                 _ => self.record.confirm(position),

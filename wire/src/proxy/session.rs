@@ -37,6 +37,9 @@ const SETTLING_AFTER_FAILURE: Duration = Duration::from_secs(60);
 /// The client's next statement waits for a move for balance.
 const BALANCING_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A replay may take twice the time of its original and this. It may be waiting for a lock that the same application holds.
+const REPLAY_MARGIN: Duration = Duration::from_secs(15);
+
 /// Why a session leaves its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
@@ -45,7 +48,9 @@ enum Cause {
     Disconnect,
     Silence,
     Isolation,
-    /// The replay there has diverged.
+    /// The node was away for a moment, and the leaders have freed the transaction's locks.
+    LostLock,
+    /// The replay there has diverged, or takes too long.
     Divergence,
 }
 
@@ -57,6 +62,7 @@ impl Cause {
             Self::Disconnect => "disconnect",
             Self::Silence => "silence",
             Self::Isolation => "isolation",
+            Self::LostLock => "lost_lock",
             Self::Divergence => "divergence",
         }
     }
@@ -113,6 +119,7 @@ async fn start(proxy: Arc<Proxy>, stream: Stream, peer: Peer) -> Option<Box<Sess
         wants_tls,
         key,
         settled_at: Instant::now() + SETTLING,
+        busy_since: None,
         counts: (0, 0),
     }))
 }
@@ -131,6 +138,8 @@ struct Session {
     /// As the client knows it.
     key: CancelKey,
     settled_at: Instant,
+    /// `None` while it is idle.
+    busy_since: Option<Instant>,
     /// Its moves, and its replays.
     counts: (u32, u32),
 }
@@ -178,12 +187,21 @@ impl Session {
         let node = self.placement.0.clone();
         let mut woken = pin!(node.woken());
         let mut is_stopping = self.proxy.stopping.is_cancelled();
+        let original = self.busy_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let mut overdue = pin!(sleep(2 * original + REPLAY_MARGIN));
         poll_fn(|context| {
             loop {
-                match self.exchange(context) {
-                    Ok(true) => continue,
-                    Ok(false) => {}
+                let has_more = match self.exchange(context) {
+                    Ok(has_more) => has_more,
                     Err(outcome) => return Poll::Ready(outcome),
+                };
+                self.busy_since =
+                    (!self.relay.is_idle()).then(|| self.busy_since.unwrap_or_else(Instant::now));
+                if has_more {
+                    continue;
+                }
+                if self.relay.catch_up.is_some() && overdue.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(Ok(Cause::Divergence));
                 }
                 if self.relay.is_idle() && self.relay.to_client.is_empty() {
                     if is_stopping {
@@ -228,6 +246,7 @@ impl Session {
             _ if has_node_ended && relay.is_closing => return Err(Err(End(None))),
             Err(_) if relay.is_closing => return Err(Err(End(None))),
             Err(Stop::Leaving) => return Err(Ok(Cause::Drain)),
+            Err(Stop::LostLock) => return Err(Ok(Cause::LostLock)),
             Err(Stop::Diverged) => return Err(Ok(Cause::Divergence)),
             Ok(()) if has_node_ended => return Err(Ok(Cause::Disconnect)),
             Ok(()) => {}
@@ -262,7 +281,9 @@ impl Session {
         self.link.socket = Box::new(tokio::io::empty());
         self.relay.detach();
         self.relay.cannot_replay |= cause == Cause::Divergence;
-        self.relay.crashes += u32::from(cause == Cause::Disconnect && !self.relay.is_idle());
+        self.relay.crashes += u32::from(
+            matches!(cause, Cause::Disconnect | Cause::LostLock) && !self.relay.is_idle(),
+        );
         self.relay.check_movable()?;
         let (deadline, mut has_committed) =
             (Instant::now() + self.proxy.config.failover_timeout, false);

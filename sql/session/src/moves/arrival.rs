@@ -8,8 +8,9 @@
 //!
 //! The claim comes last, so a session that only moves for balance stays intact if anything else fails.
 
+use super::tickets::Reopened;
 use crate::notify::QueuePlace;
-use crate::session_core::proxied::{Proxied, SessionAddress};
+use crate::session_core::proxied::Proxied;
 use crate::session_core::seals::{Purpose, Sealed, cannot_move};
 use crate::session_core::volatile::Piece;
 use crate::state::Session;
@@ -48,27 +49,27 @@ pub enum Sequel {
     Lost { block: Option<Loss> },
 }
 
-impl Session {
+impl Reopened {
     /// Takes over the causal `token`, and aborts the commit at `point`. Returns whether that has succeeded before.
     ///
     /// # Errors
     /// 58030; 08006 if the outcome is no longer known.
     pub async fn resolve_commit(&mut self, token: &str, point: Option<&Sealed>) -> SqlResult<bool> {
-        self.accept_token(token).await?;
+        self.session.accept_token(token).await?;
         let Some(point) = point else { return Ok(false) };
         let point = self.proxied()?.seals.open(Purpose::CommitPoint, point)?;
         let has_committed = self.abort_commit(&point).await?;
         CodeProbe::MovedSessionHadCommitted.reach_if(has_committed);
-        self.publish_token();
+        self.session.publish_token();
         Ok(has_committed)
     }
 
     async fn abort_commit(&mut self, point: &CommitPoint) -> SqlResult<bool> {
-        match self.server.kv.abort(point).await? {
+        match self.session.server.kv.abort(point).await? {
             TxnStatus::Committed(at) => {
-                self.causal.saw(&self.server, at);
+                self.session.causal.saw(&self.session.server, at);
                 // Its own node may have had no time to tell the listeners.
-                self.server.config.events.publish(core_domain::DomainEvent::Notified);
+                self.session.server.config.events.publish(core_domain::DomainEvent::Notified);
                 Ok(true)
             }
             TxnStatus::RolledBack => Ok(false),
@@ -83,13 +84,13 @@ impl Session {
     ///
     /// # Errors
     /// 28000 if the session has ended; 58030.
-    pub async fn arrive(&mut self, predecessor: SessionAddress, arrival: Arrival) -> SqlResult<()> {
-        let commits = self.server.claim(predecessor, self.proxied()?.address).await?;
+    pub async fn arrive(&mut self, arrival: Arrival) -> SqlResult<()> {
+        let commits = self.session.server.claim(self.predecessor, self.proxied()?.address).await?;
         let label = match arrival.transaction {
             Sequel::Idle => "none",
             Sequel::Committed { opens_block } => {
                 if opens_block {
-                    self.begin(&TxnModes::default())?;
+                    self.session.begin(&TxnModes::default())?;
                 }
                 "committed"
             }
@@ -99,25 +100,30 @@ impl Session {
             }
             Sequel::Lost { block } => {
                 if block.is_some() {
-                    self.begin(&TxnModes::default())?;
-                    (self.txn.failed, self.txn.loss) = (true, block);
+                    self.session.begin(&TxnModes::default())?;
+                    (self.session.txn.failed, self.session.txn.loss) = (true, block);
                     self.proxied()?.gate.lock().has_effects = true;
                 }
                 "lost"
             }
         };
-        if let Some(exported) = &mut self.exported {
+        if let Some(exported) = &mut self.session.exported {
             (exported.moves, exported.replays) = (arrival.moves, arrival.replays);
         }
         // Of planning its statements again.
-        self.core.take_notices();
-        self.server.monitor.metrics.arrivals.with_label_values(&[label]).inc();
-        self.note_activity(self.txn.idle_state(), None);
+        self.session.core.take_notices();
+        self.session.server.monitor.metrics.arrivals.with_label_values(&[label]).inc();
+        self.session.note_activity(self.session.txn.idle_state(), None);
         Ok(())
     }
 
     fn proxied(&self) -> SqlResult<&Proxied> {
-        self.core.proxied.get().map(|own| &**own).ok_or_else(|| cannot_move("It has no proxy."))
+        self.session
+            .core
+            .proxied
+            .get()
+            .map(|own| &**own)
+            .ok_or_else(|| cannot_move("It has no proxy."))
     }
 
     /// # Errors
@@ -128,29 +134,33 @@ impl Session {
             match seals.open(Purpose::State, sealed)? {
                 Part::Settings(saved) => self.restore_settings(saved).await?,
                 Part::Counters(saved) => counters = saved,
-                Part::Statement(name, saved) => drop(self.prepared.dormant.insert(name, saved)),
+                Part::Statement(name, saved) => {
+                    drop(self.session.prepared.dormant.insert(name, saved))
+                }
                 Part::Channels(channels) => {
-                    self.core.mailbox.set_channels(channels.clone());
-                    let (listeners, place) = (&self.server.listeners, arrival.queue_place);
-                    listeners.rejoin(&self.core, self.database.oid, &channels, place).await?;
+                    self.session.core.mailbox.set_channels(channels.clone());
+                    let (listeners, place) = (&self.session.server.listeners, arrival.queue_place);
+                    listeners
+                        .rejoin(&self.session.core, self.session.database.oid, &channels, place)
+                        .await?;
                 }
             }
         }
-        let mut names: Vec<String> = self.prepared.dormant.keys().cloned().collect();
+        let mut names: Vec<String> = self.session.prepared.dormant.keys().cloned().collect();
         names.sort_unstable();
         for name in names {
-            match self.revive_statement(&name).await {
+            match self.session.revive_statement(&name).await {
                 Err(error) if error.sqlstate == sqlstate::IO_ERROR => return Err(error),
                 // The client gets that error when it uses the statement, as from a plan that has become invalid.
                 Ok(()) | Err(_) => {}
             }
         }
-        let mut sequences = self.core.sequences.lock();
+        let mut sequences = self.session.core.sequences.lock();
         (sequences.current, sequences.last) = (counters.current.clone(), counters.last);
         drop(sequences);
-        *self.core.random_state.lock() = counters.random;
-        self.mark_exported(counters);
-        self.core.settings.lock().take_changes();
+        *self.session.core.random_state.lock() = counters.random;
+        self.session.reporter().mark_exported(counters);
+        self.session.core.settings.lock().take_changes();
         Ok(())
     }
 
@@ -161,16 +171,16 @@ impl Session {
             found.map(|(_, reset, session)| (reset.clone(), session.clone())).unwrap_or_default()
         };
         let (catalog, (reset_role, role)) =
-            (self.server.catalog.for_login().await?, values("role"));
-        self.core.authorize_setting("role", reset_role.as_deref(), &catalog)?;
-        self.core.set_session_user(
+            (self.session.server.catalog.for_login().await?, values("role"));
+        self.session.core.authorize_setting("role", reset_role.as_deref(), &catalog)?;
+        self.session.core.set_session_user(
             values("session_authorization").1.as_deref(),
             false,
             &catalog,
         )?;
-        self.core.authorize_setting("role", role.as_deref(), &catalog)?;
-        self.core.settings.lock().restore(saved)?;
-        self.renew_effective();
+        self.session.core.authorize_setting("role", role.as_deref(), &catalog)?;
+        self.session.core.settings.lock().restore(saved)?;
+        self.session.renew_effective();
         Ok(())
     }
 
@@ -195,7 +205,9 @@ impl Session {
         self.proxied()?.volatile.lock().replay(pieces);
         Ok(())
     }
+}
 
+impl Session {
     /// Plans a statement that has moved here with the session, if that has not succeeded yet.
     ///
     /// # Errors

@@ -49,11 +49,11 @@ struct Basis {
     method: Option<String>,
 }
 
-/// A session that a ticket has opened. [`Session::arrive`] completes it.
+/// A session that a ticket has opened. [`arrive`](Self::arrive) completes it.
 pub struct Reopened {
     pub session: Session,
     pub login: ProxiedLogin,
-    pub predecessor: SessionAddress,
+    pub(super) predecessor: SessionAddress,
 }
 
 impl Server {
@@ -70,7 +70,7 @@ impl Server {
             return Err(cannot_move("Its ticket has expired."));
         }
         let mut session = self.connect(login.params.clone()).await?;
-        if session.basis(&login, &*self.catalog.for_login().await?)? != basis {
+        if Basis::of(&session, &login, &*self.catalog.for_login().await?)? != basis {
             return Err(cannot_move("Its role, database, password or login rule has changed."));
         }
         session.join_lineage(lineage, permits);
@@ -97,7 +97,7 @@ impl Session {
     /// `None` if the session cannot have one now.
     pub fn ticket(&self, login: &ProxiedLogin) -> Option<Sealed> {
         let proxied = self.core.proxied.get()?;
-        let basis = self.basis(login, &*self.server.catalog.peek()?).ok()?;
+        let basis = Basis::of(self, login, &*self.server.catalog.peek()?).ok()?;
         // The client has proved nothing for a stricter rule that came after its login.
         let is_admitted = match basis.method.as_deref() {
             None | Some("trust") => true,
@@ -121,16 +121,18 @@ impl Session {
             self.server.custody.remove(proxied.address.session);
         }
     }
+}
 
-    fn basis(&self, login: &ProxiedLogin, catalog: &Catalog) -> SqlResult<Basis> {
-        let (core, is_tls) = (&self.core, login.is_tls);
+impl Basis {
+    fn of(session: &Session, login: &ProxiedLogin, catalog: &Catalog) -> SqlResult<Self> {
+        let (core, is_tls) = (&session.core, login.is_tls);
         let transport = core
             .peer
             .map_or(Transport::UnixSocket, |peer| Transport::Tcp { address: peer.ip(), is_tls });
-        let method = self.server.login_method(&core.user, &core.database, transport, catalog)?;
+        let method = session.server.login_method(&core.user, &core.database, transport, catalog)?;
         let verifier = catalog.role(core.login_role).and_then(|role| current_verifier(role));
-        let key = mac(&self.server.config.token_key, b"verifiers in tickets");
-        Ok(Basis {
+        let key = mac(&session.server.config.token_key, b"verifiers in tickets");
+        Ok(Self {
             role: core.login_role,
             database: core.database_oid,
             password: verifier.map(|verifier| mac(&key, verifier.as_bytes())),

@@ -68,14 +68,174 @@ fn change(proxied: &Proxied, key: &str, part: Option<Part>) -> Change {
     }
 }
 
-impl Session {
+/// A session as its proxy is told of it. Without a proxy, every method does nothing.
+pub struct Reporter<'a> {
+    session: &'a mut Session,
+}
+
+impl Reporter<'_> {
     /// What has changed for good since the last call.
     pub fn take_changes(&mut self) -> Vec<Change> {
-        if self.txn.block == Block::None {
+        if self.session.txn.block == Block::None {
             self.export_committed();
         }
         self.export_immediate();
-        self.exported.as_mut().map(|own| std::mem::take(&mut own.unsent)).unwrap_or_default()
+        self.session
+            .exported
+            .as_mut()
+            .map(|own| std::mem::take(&mut own.unsent))
+            .unwrap_or_default()
+    }
+
+    /// Call it before each ReadyForQuery. In a block it returns what has changed: the volatile values, and the expected commit
+    /// point. That becomes `None` if the block has chained to a transaction without one.
+    pub fn end_request(&mut self) -> (Option<Sealed>, Option<Option<Sealed>>) {
+        let Some(proxied) = self.session.core.proxied.get() else { return (None, None) };
+        let (mut gate, is_idle) = (proxied.gate.lock(), self.session.txn.block == Block::None);
+        (gate.is_expected_permitted, gate.is_effect_permitted) = (false, false);
+        gate.has_effects = !is_idle && (gate.has_effects || gate.has_committed);
+        gate.has_committed = false;
+        if is_idle {
+            gate.expected = None;
+            return (None, None);
+        }
+        let point = self.session.txn.kv.as_ref().and_then(|kv| kv.expected_commit_point());
+        let expected = (point != gate.expected).then(|| {
+            gate.expected = point;
+            gate.expected.as_ref().map(|point| proxied.seals.seal(Purpose::CommitPoint, point))
+        });
+        let piece = proxied.volatile.lock().take_piece(self.session.txn.started_at);
+        (piece.map(|piece| proxied.seals.seal(Purpose::Volatile, &piece)), expected)
+    }
+
+    /// The proxy permits the expected commit, as the first statement of the next request. Any statement's end revokes that.
+    pub fn permit_expected_commit(&self, is_permitted: bool) {
+        if let Some(proxied) = self.session.core.proxied.get() {
+            proxied.gate.lock().is_expected_permitted = is_permitted;
+        }
+    }
+
+    /// For the next statement, in case it commits. `None`: more of the same request follows it.
+    pub fn rehearse_with(&mut self, rehearsal: Option<Rehearsal>) {
+        if let Some(exported) = &mut self.session.exported {
+            exported.rehearsal = rehearsal;
+        }
+    }
+
+    /// The client gets `messages` if the implicit transaction, which is about to end, commits.
+    pub fn expect_reply(&mut self, messages: Vec<u8>) {
+        if self.session.txn.block == Block::Implicit {
+            self.session.txn.reply = Some(messages);
+        }
+    }
+
+    /// The same for the outcome of a statement.
+    pub(crate) fn expect_outcome(&mut self, outcome: &Outcome) {
+        if let Some(rehearse) =
+            self.session.exported.as_ref().and_then(|own| own.rehearsal.as_ref())
+            && (self.session.txn.kv.is_some() || self.session.core.pending.lock().has_messages())
+        {
+            self.session.txn.reply = rehearse(self.session, outcome);
+        }
+    }
+
+    /// Tells the gate what follows the commit of the running transaction.
+    pub(crate) fn describe_commit(&mut self, channels: Option<&BTreeSet<String>>) {
+        let (Some(proxied), Some(exported)) =
+            (self.session.core.proxied.get(), &self.session.exported)
+        else {
+            return;
+        };
+        let mut changes = Vec::new();
+        let settings = self.session.core.settings.lock();
+        if exported.settings != Some(settings.edition()) {
+            changes.push(change(proxied, "settings", Some(Part::Settings(settings.saved()))));
+        }
+        drop(settings);
+        let channels = channels.filter(|new| **new != self.session.core.mailbox.channels());
+        changes.extend(
+            channels.map(|new| change(proxied, "channels", Some(Part::Channels(new.clone())))),
+        );
+        self.export_immediate();
+        let unsent = self.session.exported.iter().flat_map(|own| own.unsent.iter().cloned());
+        changes.splice(..0, unsent);
+        let messages =
+            self.session.txn.reply.take().filter(|_| self.session.mobility() != Mobility::Pinned);
+        let is_plain = self.session.txn.is_plain_commit && changes.is_empty();
+        let reply = messages.map(|messages| Reply { messages, changes });
+        if let Some(proxied) = self.session.core.proxied.get() {
+            proxied.gate.lock().next =
+                NextCommit { started_at: self.session.txn.started_at, reply, is_plain };
+        }
+    }
+
+    /// A transaction has committed, and its request may go on.
+    pub(crate) fn note_commit(&mut self, has_written: bool) {
+        if let Some(proxied) = self.session.core.proxied.get() {
+            proxied.gate.lock().has_committed |= has_written;
+            self.export_committed();
+        }
+    }
+
+    fn export_committed(&mut self) {
+        let (Some(proxied), Some(exported)) =
+            (self.session.core.proxied.get(), &mut self.session.exported)
+        else {
+            return;
+        };
+        let settings = self.session.core.settings.lock();
+        if exported.settings.replace(settings.edition()) != Some(settings.edition()) {
+            exported.unsent.push(change(
+                proxied,
+                "settings",
+                Some(Part::Settings(settings.saved())),
+            ));
+        }
+        let edition = self.session.core.mailbox.edition();
+        if std::mem::replace(&mut exported.channels, edition) != edition {
+            let channels = Part::Channels(self.session.core.mailbox.channels());
+            exported.unsent.push(change(proxied, "channels", Some(channels)));
+        }
+    }
+
+    fn export_immediate(&mut self) {
+        let (Some(proxied), Some(exported)) =
+            (self.session.core.proxied.get(), &mut self.session.exported)
+        else {
+            return;
+        };
+        for (name, saved) in self.session.prepared.take_changed() {
+            let key = format!("prepared/{name}");
+            exported.unsent.push(change(
+                proxied,
+                &key,
+                saved.map(|saved| Part::Statement(name, saved)),
+            ));
+        }
+        let (now, random) =
+            (self.session.core.sequences.lock(), *self.session.core.random_state.lock());
+        let known = &mut exported.counters;
+        if (&known.current, known.last, known.random) != (&now.current, now.last, random) {
+            *known = Counters { current: now.current.clone(), last: now.last, random };
+            exported.unsent.push(change(proxied, "counters", Some(Part::Counters(known.clone()))));
+        }
+    }
+
+    /// The session has been restored from what the proxy has.
+    pub(crate) fn mark_exported(&mut self, counters: Counters) {
+        self.session.prepared.take_changed();
+        if let Some(exported) = &mut self.session.exported {
+            exported.settings = Some(self.session.core.settings.lock().edition());
+            (exported.channels, exported.counters) =
+                (self.session.core.mailbox.edition(), counters);
+        }
+    }
+}
+
+impl Session {
+    #[inline]
+    pub fn reporter(&mut self) -> Reporter<'_> {
+        Reporter { session: self }
     }
 
     pub fn mobility(&self) -> Mobility {
@@ -94,138 +254,6 @@ impl Session {
                 || self.core.advisory.is_in_use()
                 || self.core.has_exported_snapshot.load(Ordering::Relaxed));
         if is_bound { Mobility::SessionOnly } else { Mobility::Free }
-    }
-
-    /// Call it before each ReadyForQuery. In a block it returns what is new: the volatile values, and the expected commit point.
-    pub fn end_request(&mut self) -> (Option<Sealed>, Option<Sealed>) {
-        let Some(proxied) = self.core.proxied.get() else { return (None, None) };
-        let (mut gate, is_idle) = (proxied.gate.lock(), self.txn.block == Block::None);
-        (gate.is_expected_permitted, gate.is_effect_permitted) = (false, false);
-        gate.has_effects = !is_idle && (gate.has_effects || gate.has_committed);
-        gate.has_committed = false;
-        if is_idle {
-            gate.expected = None;
-            return (None, None);
-        }
-        let point = self.txn.kv.as_ref().and_then(|kv| kv.expected_commit_point());
-        let point = point.filter(|point| gate.expected.as_ref() != Some(point));
-        let expected =
-            point.map(|new| proxied.seals.seal(Purpose::CommitPoint, gate.expected.insert(new)));
-        let piece = proxied.volatile.lock().take_piece(self.txn.started_at);
-        (piece.map(|piece| proxied.seals.seal(Purpose::Volatile, &piece)), expected)
-    }
-
-    /// The proxy permits the expected commit, as the first statement of the next request. Any statement's end revokes that.
-    pub fn permit_expected_commit(&self, is_permitted: bool) {
-        if let Some(proxied) = self.core.proxied.get() {
-            proxied.gate.lock().is_expected_permitted = is_permitted;
-        }
-    }
-
-    /// For the next statement, in case it commits. `None`: more of the same request follows it.
-    pub fn rehearse_with(&mut self, rehearsal: Option<Rehearsal>) {
-        if let Some(exported) = &mut self.exported {
-            exported.rehearsal = rehearsal;
-        }
-    }
-
-    /// The client gets `messages` if the implicit transaction, which is about to end, commits.
-    pub fn expect_reply(&mut self, messages: Vec<u8>) {
-        if self.txn.block == Block::Implicit {
-            self.txn.reply = Some(messages);
-        }
-    }
-
-    /// The same for the outcome of a statement.
-    pub(crate) fn expect_outcome(&mut self, outcome: &Outcome) {
-        if let Some(rehearse) = self.exported.as_ref().and_then(|own| own.rehearsal.as_ref())
-            && (self.txn.kv.is_some() || self.core.pending.lock().has_messages())
-        {
-            self.txn.reply = rehearse(self, outcome);
-        }
-    }
-
-    /// Tells the gate what follows the commit of the running transaction.
-    pub(crate) fn describe_commit(&mut self, channels: Option<&BTreeSet<String>>) {
-        let (Some(proxied), Some(exported)) = (self.core.proxied.get(), &self.exported) else {
-            return;
-        };
-        let mut changes = Vec::new();
-        let settings = self.core.settings.lock();
-        if exported.settings != Some(settings.edition()) {
-            changes.push(change(proxied, "settings", Some(Part::Settings(settings.saved()))));
-        }
-        drop(settings);
-        let channels = channels.filter(|new| **new != self.core.mailbox.channels());
-        changes.extend(
-            channels.map(|new| change(proxied, "channels", Some(Part::Channels(new.clone())))),
-        );
-        self.export_immediate();
-        let unsent = self.exported.iter().flat_map(|own| own.unsent.iter().cloned());
-        changes.splice(..0, unsent);
-        let messages = self.txn.reply.take().filter(|_| self.mobility() != Mobility::Pinned);
-        let is_plain = self.txn.is_plain_commit && changes.is_empty();
-        let reply = messages.map(|messages| Reply { messages, changes });
-        if let Some(proxied) = self.core.proxied.get() {
-            proxied.gate.lock().next =
-                NextCommit { started_at: self.txn.started_at, reply, is_plain };
-        }
-    }
-
-    /// A transaction has committed, and its request may go on.
-    pub(crate) fn note_commit(&mut self, has_written: bool) {
-        if let Some(proxied) = self.core.proxied.get() {
-            proxied.gate.lock().has_committed |= has_written;
-            self.export_committed();
-        }
-    }
-
-    fn export_committed(&mut self) {
-        let (Some(proxied), Some(exported)) = (self.core.proxied.get(), &mut self.exported) else {
-            return;
-        };
-        let settings = self.core.settings.lock();
-        if exported.settings.replace(settings.edition()) != Some(settings.edition()) {
-            exported.unsent.push(change(
-                proxied,
-                "settings",
-                Some(Part::Settings(settings.saved())),
-            ));
-        }
-        let edition = self.core.mailbox.edition();
-        if std::mem::replace(&mut exported.channels, edition) != edition {
-            let channels = Part::Channels(self.core.mailbox.channels());
-            exported.unsent.push(change(proxied, "channels", Some(channels)));
-        }
-    }
-
-    fn export_immediate(&mut self) {
-        let (Some(proxied), Some(exported)) = (self.core.proxied.get(), &mut self.exported) else {
-            return;
-        };
-        for (name, saved) in self.prepared.take_changed() {
-            let key = format!("prepared/{name}");
-            exported.unsent.push(change(
-                proxied,
-                &key,
-                saved.map(|saved| Part::Statement(name, saved)),
-            ));
-        }
-        let (now, random) = (self.core.sequences.lock(), *self.core.random_state.lock());
-        let known = &mut exported.counters;
-        if (&known.current, known.last, known.random) != (&now.current, now.last, random) {
-            *known = Counters { current: now.current.clone(), last: now.last, random };
-            exported.unsent.push(change(proxied, "counters", Some(Part::Counters(known.clone()))));
-        }
-    }
-
-    /// The session has been restored from what the proxy has.
-    pub(crate) fn mark_exported(&mut self, counters: Counters) {
-        self.prepared.take_changed();
-        if let Some(exported) = &mut self.exported {
-            exported.settings = Some(self.core.settings.lock().edition());
-            (exported.channels, exported.counters) = (self.core.mailbox.edition(), counters);
-        }
     }
 
     /// What the last statement was served with.

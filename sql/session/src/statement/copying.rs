@@ -60,7 +60,7 @@ impl Session {
                 Guarantee { asked, ..copy.state.ctx().txn.statement().guarantee };
             let tag = format!("COPY {rows}");
             if copy.state.is_alone() {
-                self.expect_outcome(&Outcome::Complete { tag: tag.clone() });
+                self.reporter().expect_outcome(&Outcome::Complete { tag: tag.clone() });
                 self.commit().await?;
             }
             Ok(tag)

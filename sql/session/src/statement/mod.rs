@@ -378,7 +378,7 @@ impl Session {
         }
         // What it gives back reaches the oracle before the client can ask another node.
         self.core.end_reservations();
-        self.expect_outcome(&outcome);
+        self.reporter().expect_outcome(&outcome);
         self.commit().await?;
         Ok(outcome)
     }

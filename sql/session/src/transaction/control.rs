@@ -314,7 +314,7 @@ async fn commit_command(session: &mut Session, chain: bool) -> SqlResult<&'stati
         }
         if !chain && session.exported.is_some() {
             session.txn.is_plain_commit = true;
-            session.expect_outcome(&Outcome::Complete { tag: "COMMIT".to_owned() });
+            session.reporter().expect_outcome(&Outcome::Complete { tag: "COMMIT".to_owned() });
         }
         session.commit().await?;
         "COMMIT"
@@ -332,7 +332,9 @@ async fn prepare_transaction(session: &mut Session, name: &str) -> SqlResult<&'s
         session.abort().await;
         "ROLLBACK"
     } else {
-        session.expect_outcome(&Outcome::Complete { tag: "PREPARE TRANSACTION".to_owned() });
+        session
+            .reporter()
+            .expect_outcome(&Outcome::Complete { tag: "PREPARE TRANSACTION".to_owned() });
         commit_or_prepare(session, Some(name)).await?;
         "PREPARE TRANSACTION"
     };
@@ -426,7 +428,7 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
         session.abort().await;
         return Err(error);
     }
-    session.describe_commit(announced.as_ref().map(|announced| &announced.listening));
+    session.reporter().describe_commit(announced.as_ref().map(|announced| &announced.listening));
     let mut txn = std::mem::take(&mut session.txn);
     let has_written = txn.kv.as_ref().is_some_and(|kv| kv.summary().has_writes);
     let guards = txn.guards.take();
@@ -523,7 +525,7 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
     if let Some(announced) = announced {
         Box::pin(notifications::finish_announcement(session, announced)).await;
     }
-    session.note_commit(has_written || name.is_some());
+    session.reporter().note_commit(has_written || name.is_some());
     if !analyses.is_empty() {
         Box::pin(statistics::save_analyses(session, analyses)).await;
     }

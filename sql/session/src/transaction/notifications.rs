@@ -85,7 +85,7 @@ pub(crate) async fn notification_command(session: &mut Session, plan: &Plan) -> 
             }
             return Ok(Outcome::Complete { tag: tag.to_owned() });
         }
-        session.expect_outcome(&Outcome::Complete { tag: tag.to_owned() });
+        session.reporter().expect_outcome(&Outcome::Complete { tag: tag.to_owned() });
         match session.commit().await {
             Err(error) if error.retryable && attempt < ATTEMPTS_MAX => attempt += 1,
             done => return done.map(|()| Outcome::Complete { tag: tag.to_owned() }),
