@@ -53,6 +53,7 @@ mod placement;
 mod planted_bugs;
 mod privileges;
 mod prometheus;
+mod proxy;
 mod psql;
 mod random_conversations;
 mod recover;

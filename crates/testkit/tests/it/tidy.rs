@@ -96,6 +96,7 @@ fn fenced_items_stay_in_their_files() {
                 "sql/src/lib.rs",
                 "sql/session/src/lib.rs",
                 "sql/session/src/connect/mod.rs",
+                "sql/session/src/moves/tickets.rs",
                 "sql/session/src/server/login.rs",
                 "sql/session/src/session_core/mod.rs",
                 "sql/session/src/worker/stand_in.rs",
