@@ -149,6 +149,7 @@ impl Run {
     async fn be(&self, client: &Client, mut session: Session, began_ms: u64) {
         let name = &client.workload;
         let workload = &self.workloads[name];
+        session.chains = client.uses_proxy && workload.may_fail();
         session.uses_two_phases =
             workload.tables().iter().any(|table| table.layout.features.prepared);
         for step in &client.steps {
@@ -165,6 +166,7 @@ impl Run {
             self.count(name, outcome.is_ok());
             self.report.borrow_mut().load_operations += 1;
             if let Err(error) = outcome
+                && !(workload.may_fail() && error.is_transient())
                 && !workload.expects(&error)
             {
                 fail_with(name, &error);

@@ -132,6 +132,8 @@ pub struct Session {
     pub uses_two_phases: bool,
     /// With it, the session has one connection, and the proxy chooses its machine.
     pub proxy: Option<Rc<Proxy>>,
+    /// Some of its transactions are chained to one that has written. The proxy cannot replay those.
+    pub chains: bool,
     prepares: bool,
     database: String,
     machine: usize,
@@ -168,6 +170,7 @@ impl Session {
             tables,
             uses_two_phases: false,
             proxy: None,
+            chains: false,
             prepares,
             database,
             machine: 0,
@@ -319,7 +322,7 @@ impl Session {
             IsolationLevel::ReadCommitted => "BEGIN".to_owned(),
             other => format!("BEGIN ISOLATION LEVEL {}", other.as_str()),
         };
-        let done = match self.query(&begin, &[]).await {
+        let done = match self.begin(&begin).await {
             Ok(_) => body(self).await,
             Err(error) => Err(error),
         };
@@ -337,6 +340,15 @@ impl Session {
         }
         let committed = self.query("COMMIT", &[]).await;
         (outcome_of(&committed), committed.and(done))
+    }
+
+    async fn begin(&mut self, statement: &str) -> Result<Answer> {
+        let begun = self.query(statement, &[]).await?;
+        if self.chains && self.world.draw().is_multiple_of(8) {
+            self.run("INSERT INTO visits VALUES (0)").await?;
+            return self.run("COMMIT AND CHAIN").await;
+        }
+        Ok(begun)
     }
 
     pub async fn set_consistency(&mut self, level: ConsistencyLevel) -> Result<()> {

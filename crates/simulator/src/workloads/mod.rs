@@ -196,6 +196,7 @@ pub trait AnyWorkload {
     fn runs_alone(&self) -> bool;
     fn tables(&self) -> Vec<Table>;
     fn setup(&self) -> Vec<String>;
+    fn may_fail(&self) -> bool;
     fn expects(&self, error: &Error) -> bool;
     fn run<'a>(
         &'a self,
@@ -239,8 +240,12 @@ impl<W: Workload> AnyWorkload for Erased<W> {
         self.0.tables().iter().flat_map(Table::creation).chain(self.0.setup()).collect()
     }
 
+    fn may_fail(&self) -> bool {
+        W::MAY_FAIL
+    }
+
     fn expects(&self, error: &Error) -> bool {
-        W::MAY_FAIL && error.is_transient() || error.is_one_of(W::EXPECTED)
+        error.is_one_of(W::EXPECTED)
     }
 
     fn run<'a>(
