@@ -26,6 +26,7 @@ from servers import Server, Session, StatementError
 EVENTS = int(os.environ.get("FAILOVER_EVENTS", "20"))
 CLIENTS = 8
 ROWS_PER_CLIENT = 100
+MANY_RANGES = 1000
 # Before an event, and from then until the clients stop.
 CALM_SECONDS, FAULT_SECONDS = 0.5, 2.5
 ALL_LIVE = "count(*) = 3 FROM shanghai.nodes WHERE state = 'live'"
@@ -90,6 +91,17 @@ def run_event(survivors: list[Node], leader: Leader, fault: signal.Signals) -> l
     return tallies
 
 
+def measure(what: str, events: list[list[Tally]], seconds_max: float | None) -> int:
+    """Reports the events, and returns their commits."""
+    tallies = [tally for event in events for tally in event]
+    errors = [error for tally in tallies for error in tally.errors]
+    for error in sorted(set(errors))[:3]:
+        report.line(what, error)
+    report.value(f"{what}: errors in {len(events)} events", "errors", [len(errors)], at_most=0)
+    report.value(f"{what}: longest transaction", "s", [max(tally.longest_seconds for tally in tallies)], at_most=seconds_max)
+    return sum(tally.commits for tally in tallies)
+
+
 def run(programs: Programs) -> None:
     with TemporaryDirectory() as directory, ExitStack() as stack:
         ports = free_ports(9)
@@ -110,12 +122,11 @@ def run(programs: Programs) -> None:
         session.query("ALTER TABLE history SPLIT APART")
         commits = 0
         for what, fault, goal in (("stops", signal.SIGTERM, 0.5), ("is killed", signal.SIGKILL, 0.5), ("freezes", signal.SIGSTOP, 1.5)):
-            tallies = [tally for _ in range(EVENTS) for tally in run_event(survivors, leader, fault)]
-            commits += sum(tally.commits for tally in tallies)
-            errors = [error for tally in tallies for error in tally.errors]
-            for error in sorted(set(errors))[:3]:
-                report.line(f"The leader {what}", error)
-            report.value(f"The leader {what}: errors in {EVENTS} events", "errors", [len(errors)], at_most=0)
-            report.value(f"The leader {what}: longest transaction", "s", [max(tally.longest_seconds for tally in tallies)], at_most=goal)
+            commits += measure(f"The leader {what}", [run_event(survivors, leader, fault) for _ in range(EVENTS)], goal)
+        session.query("CREATE TABLE idle (id int PRIMARY KEY)")
+        for point in range(MANY_RANGES):
+            session.query(f"ALTER TABLE idle SPLIT AT VALUES ({point})")
+        events = [run_event(survivors, leader, signal.SIGKILL) for _ in range(max(EVENTS // 4, 1))]
+        commits += measure(f"The leader of {MANY_RANGES:,} more ranges is killed", events, None)
         if session.query("SELECT sum(n), (SELECT count(*) FROM history) FROM accounts") != [(str(commits), str(commits))]:
             report.problem("Failover", "the tables DIFFER from the acknowledged commits")

@@ -85,7 +85,8 @@ def transfer_leaders(session: Session, *, to_this_node: bool) -> None:
     deadline = time.monotonic() + SETTLE_SECONDS
     while ranges := session.query(misplaced):
         try:
-            session.query(f"ALTER RANGE {ranges[0][0]} TRANSFER LEADER TO {target}")
+            for (range_id,) in ranges:
+                session.query(f"ALTER RANGE {range_id} TRANSFER LEADER TO {target}")
         except StatementError:
             # Refused while the other replica is behind.
             if time.monotonic() > deadline:
