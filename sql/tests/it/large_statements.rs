@@ -144,8 +144,9 @@ async fn long_computations_hear_the_statement_timeout() {
         format!("update flag set b = {slow} where id = 1"),
         format!("select {numbers} @> {numbers}"),
         // A sum of floats depends on the order of its terms, so every frame is added up anew.
-        "select sum(g::float8) over (order by g rows unbounded preceding exclude current row) \
-         from generate_series(1, 40000) g"
+        // `max` holds back the first rows, which a fast machine has before the timeout.
+        "select max(s) from (select sum(g::float8) over (order by g rows unbounded preceding exclude current row) s \
+         from generate_series(1, 40000) g) sums"
             .to_owned(),
         format!("select 1 in ({}1)", "1 + 1,".repeat(900_000)),
     ] {

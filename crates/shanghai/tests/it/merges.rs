@@ -56,10 +56,11 @@ fn the_ranges_of_a_dropped_table_merge() {
         psql(&server, &format!("CREATE TABLE {table} (id int PRIMARY KEY)"));
         psql(&server, &format!("INSERT INTO {table} SELECT generate_series(1, 100)"));
     }
+    let before = ranges(&server) + 2;
     psql(&server, "ALTER TABLE kept SPLIT APART");
-    let before = ranges(&server);
     psql(&server, "ALTER TABLE dropped SPLIT AT VALUES (20), (40), (60), (80)");
-    assert_eq!(ranges(&server), before + 4);
+    // The view shows this node's replicas, and a follower may not have applied the last split yet.
+    until_ranges("all splits are applied", &server, before + 4);
     psql(&server, "DROP TABLE dropped");
     overtime::blocking_until(|| ranges(&server) == before);
     for node in &nodes {
