@@ -17,6 +17,8 @@ pub(crate) struct ProxyLine {
     pub desk: Arc<Desk>,
     /// After the last message that was taken.
     pub position: u64,
+    /// What the last ReadyForQuery has answered.
+    pub answered: u64,
     /// The message that is being handled is answered with ReadyForQuery.
     pub ends_request: bool,
     pub has_expected_permit: bool,
@@ -31,6 +33,7 @@ impl Channel {
         self.proxy = Some(Box::new(ProxyLine {
             desk,
             position,
+            answered: position,
             ends_request: false,
             has_expected_permit: false,
             announcements: 0,

@@ -69,6 +69,9 @@ impl Connection {
         if escort.reported.replace(status) != Some(status) {
             self.report(&Report::Status(status));
         }
+        if let Some(piece) = self.session.reporter().take_volatile() {
+            self.report(&Report::Volatile(piece));
+        }
         let changes = self.session.reporter().take_changes();
         if !changes.is_empty() {
             self.report(&Report::Changes(changes));
@@ -78,15 +81,12 @@ impl Connection {
     /// Right before ReadyForQuery.
     #[inline]
     pub(crate) fn report_ready(&mut self) {
-        let Some(position) = self.channel.proxy.as_ref().map(|proxy| proxy.position) else {
-            return;
-        };
-        let (volatile, expected) = self.session.reporter().end_request();
+        let Some(proxy) = &mut self.channel.proxy else { return };
+        proxy.answered = proxy.position;
+        let (position, expected) = (proxy.position, self.session.reporter().end_request());
         self.report_state();
-        for report in
-            volatile.map(Report::Volatile).into_iter().chain(expected.map(Report::Expected))
-        {
-            self.report(&report);
+        if let Some(point) = expected {
+            self.report(&Report::Expected(point));
         }
         self.report(&Report::Ready(position));
     }
@@ -128,7 +128,11 @@ impl Connection {
             Some(Failure::Statement(error))
                 if is_leaving && error.sqlstate == sqlstate::ADMIN_SHUTDOWN =>
             {
-                self.report(&Report::Leaving);
+                match self.channel.proxy.as_ref().is_some_and(|own| own.answered < own.position) {
+                    // It overtakes the rows of the interrupted request, which a replay may not repeat.
+                    true => self.channel.report_ahead(&Report::Leaving),
+                    false => self.report(&Report::Leaving),
+                }
             }
             Some(Failure::Gone(_)) if is_leaving || !core.is_terminated() => {}
             Some(_) | None => self.session.revoke_tickets(),

@@ -87,25 +87,33 @@ impl Reporter<'_> {
             .unwrap_or_default()
     }
 
-    /// Call it before each ReadyForQuery. In a block it returns what has changed: the volatile values, and the expected commit
-    /// point. That becomes `None` if the block has chained to a transaction without one.
-    pub fn end_request(&mut self) -> (Option<Sealed>, Option<Option<Sealed>>) {
-        let Some(proxied) = self.session.core.proxied.get() else { return (None, None) };
-        let (mut gate, is_idle) = (proxied.gate.lock(), self.session.txn.block == Block::None);
+    /// The volatile values that a transaction block has taken since the last call.
+    pub fn take_volatile(&mut self) -> Option<Sealed> {
+        let Session { core, txn, .. } = &*self.session;
+        let is_explicit = !matches!(txn.block, Block::None | Block::Implicit);
+        let proxied = core.proxied.get().filter(|_| is_explicit)?;
+        let piece = proxied.volatile.lock().take_piece(txn.started_at)?;
+        Some(proxied.seals.seal(Purpose::Volatile, &piece))
+    }
+
+    /// Call it before each ReadyForQuery. In a block it returns the expected commit point, if that has changed. It becomes
+    /// `None` if the block has chained to a transaction without one.
+    pub fn end_request(&mut self) -> Option<Option<Sealed>> {
+        let Session { core, txn, .. } = &*self.session;
+        let proxied = core.proxied.get()?;
+        let (mut gate, is_idle) = (proxied.gate.lock(), txn.block == Block::None);
         (gate.is_expected_permitted, gate.is_effect_permitted) = (false, false);
         gate.has_effects = !is_idle && (gate.has_effects || gate.has_committed);
         gate.has_committed = false;
         if is_idle {
             gate.expected = None;
-            return (None, None);
+            return None;
         }
-        let point = self.session.txn.kv.as_ref().and_then(|kv| kv.expected_commit_point());
-        let expected = (point != gate.expected).then(|| {
+        let point = txn.kv.as_ref().and_then(|kv| kv.expected_commit_point());
+        (point != gate.expected).then(|| {
             gate.expected = point;
             gate.expected.as_ref().map(|point| proxied.seals.seal(Purpose::CommitPoint, point))
-        });
-        let piece = proxied.volatile.lock().take_piece(self.session.txn.started_at);
-        (piece.map(|piece| proxied.seals.seal(Purpose::Volatile, &piece)), expected)
+        })
     }
 
     /// The proxy permits the expected commit, as the first statement of the next request. Any statement's end revokes that.
