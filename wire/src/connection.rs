@@ -23,6 +23,7 @@ use crate::extended::Extended;
 use crate::failure::Failure;
 use crate::limits::{Limits, idle};
 use crate::proxied::reports::{Asked, Escort, TICKET_RENEWAL};
+use crate::proxy_protocol::Report;
 use crate::serve::goodbye;
 use crate::startup::Opened;
 use datum::Datum;
@@ -492,6 +493,9 @@ impl Connection {
     pub fn send_error(&mut self, mut error: SqlError) {
         self.session.redact(&mut error);
         self.session.explain_loss(&mut error);
+        if error.is_lost_lock() {
+            self.channel.report_ahead(&Report::LostLock);
+        }
         self.report_statement_end();
         self.channel.error(&error);
     }

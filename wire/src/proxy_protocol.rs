@@ -131,6 +131,8 @@ pub(crate) enum Report {
     },
     /// The node ends the connection, and the session should move.
     Leaving,
+    /// The running request fails because a fault has cost it a lock. It overtakes that request's output.
+    LostLock,
     /// `token` is the ParameterStatus of the causal token.
     Resolved {
         has_committed: bool,

@@ -134,6 +134,9 @@ impl Connection {
                     false => self.report(&Report::Leaving),
                 }
             }
+            // The proxy has left while a commit was waiting for its permit.
+            Some(Failure::Statement(error))
+                if !core.is_terminated() && error.sqlstate == sqlstate::ADMIN_SHUTDOWN => {}
             Some(Failure::Gone(_)) if is_leaving || !core.is_terminated() => {}
             Some(_) | None => self.session.revoke_tickets(),
         }

@@ -209,10 +209,15 @@ impl Relay {
             Fate::Lost => {
                 // A rollback does not undo what was reported.
                 self.save_changes();
-                let is_unreported =
-                    self.ready_status == b'T' && !matches!(plan.start, Start::Failing { .. });
+                let is_failing = matches!(plan.start, Start::Failing { .. });
+                // A request that runs again finds the block as the client knows it, even if it has ended that block before.
+                let is_in_block = match is_failing {
+                    true => self.progress.status.is_in_block,
+                    false => self.ready_status != b'I',
+                };
+                let is_unreported = self.ready_status == b'T' && !is_failing;
                 let loss = if is_unreported { Loss::Unreported } else { Loss::Reported };
-                Sequel::Lost { block: self.progress.status.is_in_block.then_some(loss) }
+                Sequel::Lost { block: is_in_block.then_some(loss) }
             }
             _ if self.saved.opens_block => Sequel::Committed { opens_block: true },
             Fate::Committed => Sequel::Committed { opens_block: false },
@@ -250,4 +255,40 @@ fn closed(detail: &str) -> SqlError {
 fn unresolved(detail: &str) -> SqlError {
     let message = "terminating connection because the session's node has failed during a request";
     SqlError::fatal(sqlstate::TRANSACTION_RESOLUTION_UNKNOWN, message).with_detail(detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proxy_protocol::Report;
+
+    fn hear(relay: &mut Relay, reports: &[Report], messages: &[u8]) {
+        let mut bytes = Vec::new();
+        reports.iter().for_each(|report| report.write(&mut bytes));
+        assert!(
+            relay.take_from_node(&mut BytesMut::from(&[&bytes, messages].concat()[..])).is_ok()
+        );
+    }
+
+    fn ask(relay: &mut Relay, sql: &str) {
+        let length = (sql.len() as u32 + 5).to_be_bytes();
+        let message = [b"Q", &length[..], sql.as_bytes(), b"\0"].concat();
+        assert!(relay.take_from_client(&mut BytesMut::from(&message[..]), false).is_ok());
+    }
+
+    /// Outside a block, the repeated COMMIT would succeed.
+    #[test]
+    fn a_commit_whose_error_was_cut_off_runs_again_in_a_lost_block() {
+        let mut relay = Relay::new();
+        hear(&mut relay, &[Report::Ready(0)], b"Z\0\0\0\x05I");
+        ask(&mut relay, "BEGIN");
+        let status = Status { mobility: Mobility::SessionOnly, is_in_block: true };
+        let ready = Report::Ready(relay.record.end);
+        hear(&mut relay, &[Report::Status(status), ready], b"Z\0\0\0\x05T");
+        ask(&mut relay, "COMMIT");
+        hear(&mut relay, &[Report::Status(Status::default())], b"");
+        let plan = relay.plan(false).unwrap();
+        let sequel = relay.describe(plan, (1, 0)).arrival.transaction;
+        assert!(matches!(sequel, Sequel::Lost { block: Some(Loss::Unreported) }), "{sequel:?}");
+    }
 }

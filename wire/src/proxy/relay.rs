@@ -271,9 +271,6 @@ impl Relay {
                 }
                 return Err(Stop::Ended);
             }
-            b'E' if is_new && read_error(body).is_lost_lock() && self.can_retry() => {
-                return Err(Stop::LostLock);
-            }
             _ => self.show(message)?,
         }
         match tag {
@@ -347,6 +344,8 @@ impl Relay {
                 self.saved.queue_place = next.or(self.saved.queue_place);
             }
             Report::Ticket(ticket) => self.saved.ticket = Some(ticket),
+            Report::LostLock if self.can_retry() => return Err(Stop::LostLock),
+            Report::LostLock => {}
             Report::Leaving => return Err(Stop::Leaving),
             Report::DiscoveryPass(_)
             | Report::Pong { .. }

@@ -378,7 +378,8 @@ fn read(
     if input.is_empty() && input.capacity() > WAITING_BYTES_MAX {
         *input = BytesMut::new();
     }
-    if input.capacity() - input.len() < READ_BYTES / 2 {
+    // An empty buffer goes back to its start, which is in the cache.
+    if input.is_empty() || input.capacity() - input.len() < READ_BYTES / 2 {
         input.reserve(READ_BYTES);
     }
     match pin!(socket.read_buf(input)).poll(context) {

@@ -11,8 +11,9 @@
 use super::SessionCore;
 use super::seals::{Purpose, Sealed, Seals};
 use super::volatile::Volatile;
+use admission::wait_limit::Interrupt;
 use async_trait::async_trait;
-use core_domain::{CommitGate, CommitPoint, KvError, KvResult, NodeId};
+use core_domain::{CommitGate, CommitPoint, KvError, KvResult, NodeId, RangeId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sql_error::SqlResult;
@@ -175,7 +176,9 @@ impl CommitGate for SessionCore {
         };
         let (mut gate, mut handover) = (proxied.gate.lock(), proxied.handover.lock());
         if !is_permitted || handover.successor.is_some() {
-            return Err(KvError::Internal("the session has lost its proxy".into()));
+            // It was terminated, or its proxy has left. Either way it ends with 57P01.
+            let reason = Interrupt::Terminated.reason().to_owned();
+            return Err(KvError::Unavailable { range: RangeId(0), reason });
         }
         match point {
             Some(point) => handover.last_commit = Some((gate.next.started_at, point)),
