@@ -13,6 +13,8 @@ fn features_and_drills_find_planted_bugs() {
         (ALL, "DeletesNeedRoom", "53100 without a write that needs room"),
         ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
         ("replaced_large_value", "ReplacedValuesStay", "is left over"),
+        ("holder_misses_a_failover", "LockHorizonStays", "in rule 3"),
+        ("leader_fails_after_a_lapse", "LapsesAreNotRecorded", "in rule 3"),
         (ALL, "SlotSurvivesRestore", "is not lost, and misses a new row"),
     ] {
         let (has_passed, printed) = simulator(&format!(
