@@ -28,7 +28,7 @@ CLIENTS = 8
 ROWS_PER_CLIENT = 100
 MANY_RANGES = 1000
 # Before an event, and from then until the clients stop.
-CALM_SECONDS, FAULT_SECONDS = 0.5, 2.5
+CALM_SECONDS, FAULT_SECONDS = 2.0, 2.5
 ALL_LIVE = "count(*) = 3 FROM shanghai.nodes WHERE state = 'live'"
 
 
