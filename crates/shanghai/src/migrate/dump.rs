@@ -10,11 +10,19 @@ use std::collections::HashSet;
 use syntax::{Tok, Token};
 
 /// What pg_dump reports when a schema change or a restart gets in its way. It gives no SQLSTATE.
-const PASSING_FAILURES: [&str; 7] = [
+const PASSING_FAILURES: [&str; 14] = [
     "LOCK TABLE",
     "cache lookup failed",
     "could not open relation",
+    // libpq words a lost connection differently with and without TLS, and while it sends or receives.
     "server closed the connection",
+    "unexpected eof while reading",
+    "SSL SYSCALL error",
+    "SSL connection has been closed",
+    "could not receive data from server",
+    "could not send data to server",
+    "connection to server was lost",
+    "no connection to the server",
     "terminating connection",
     "Connection refused",
     "the database system is",
