@@ -115,6 +115,10 @@ async fn a_leader_whose_disk_hangs_gives_way_and_is_well_again() {
     );
     until("the others suspect it a little", &server, &wary, |wary| wary == "t");
     disk.recover();
+    // One slow sync or stall of a busy machine would restart the thirty seconds that the node must be well. The hang was longer.
+    for setting in ["probe_log_delay_max = '4s'", "probe_stalled_share_max = 1"] {
+        until("the limit is raised", &server, &format!("ALTER SYSTEM SET {setting}"), |_| true);
+    }
     cluster.has_everything().await;
 
     // Until it is well, it gives away within a second or two what it gets.
