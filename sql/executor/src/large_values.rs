@@ -5,7 +5,7 @@
 //! row. `write/large_values.rs` stores and deletes them.
 
 use catalog::chunks;
-use core_domain::{Key, KvReads, ReadAt, TableId, Value};
+use core_domain::{Key, KvReads, KvWrites, ReadAt, Span, TableId, Value};
 use datum::external::{External, Pointer};
 use datum::{Datum, codec};
 use expr::{EvalContext, Needs};
@@ -21,8 +21,8 @@ const REQUEST_BYTES_MAX: usize = 4 << 20;
 pub struct ValueReader<'a> {
     pub txn: &'a dyn KvReads,
     pub read_at: ReadAt,
-    /// Whether the rows have a lock that keeps other transactions from updating them.
-    pub is_locked: bool,
+    /// The transaction, if the rows have its lock, which keeps other transactions from updating them.
+    pub lock_holder: Option<&'a dyn KvWrites>,
     pub eval: EvalContext<'a>,
 }
 
@@ -204,10 +204,10 @@ impl ValueReader<'_> {
         if self.read_at != ReadAt::Latest {
             return SqlError::corrupted(format!("chunk {key} of a large value is missing"));
         }
-        if self.is_locked {
+        if self.lock_holder.is_some_and(|own| own.may_have_written(&Span::point(key.clone()))) {
             return SqlError::already_modified("updated");
         }
-        // The row was read without a lock that keeps updates away.
+        // The row was read without a lock that keeps updates away, or that lock was lost.
         let message = "could not serialize access due to concurrent update";
         let mut error = SqlError::new(sqlstate::SERIALIZATION_FAILURE, message);
         error.retryable = true;

@@ -170,7 +170,7 @@ impl Target {
     ) -> SqlResult<impl Iterator<Item = IndexEntry> + use<>> {
         let eval = EvalContext::new(&self.types, &NoSession);
         let mut row = self.code.decode(stored, &self.columns)?;
-        ValueReader { txn, read_at, is_locked: false, eval }
+        ValueReader { txn, read_at, lock_holder: None, eval }
             .fetch_row(&mut row, Needs::all)
             .await?;
         self.index()?.entries(&self.code, &row, key, txn.id(), &eval)

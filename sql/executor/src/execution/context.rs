@@ -111,13 +111,13 @@ impl ExecContext {
     /// For the large values of rows that were read at `read_at`.
     #[inline]
     pub fn values_at(&self, read_at: ReadAt) -> ValueReader<'_> {
-        ValueReader { txn: &*self.txn, read_at, is_locked: false, eval: self.eval() }
+        ValueReader { txn: &*self.txn, read_at, lock_holder: None, eval: self.eval() }
     }
 
     /// For the large values of rows that other transactions cannot update, because this one has locked them.
     #[inline]
     pub fn locked_values(&self) -> ValueReader<'_> {
-        ValueReader { is_locked: true, ..self.values_at(ReadAt::Latest) }
+        ValueReader { lock_holder: Some(&*self.txn), ..self.values_at(ReadAt::Latest) }
     }
 
     /// For evaluating expressions on rows.

@@ -56,7 +56,7 @@ impl QueryContext {
         ValueReader {
             txn: &*self.exec.txn,
             read_at: self.exec.read_at,
-            is_locked: false,
+            lock_holder: None,
             eval: self.eval.borrow(),
         }
     }

@@ -126,7 +126,7 @@ impl<'a> Snapshot<'a> {
                 let large = ValueReader {
                     txn: self.txn,
                     read_at: self.read_at,
-                    is_locked: false,
+                    lock_holder: None,
                     eval: self.eval(),
                 };
                 large.fetch_row(&mut row, Needs::all).await?;
