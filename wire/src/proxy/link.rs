@@ -32,7 +32,7 @@ impl Miss {
             Self::Unreachable(_) => true,
             Self::Final(_) => false,
             Self::Refused(error) => {
-                ["40", "53", "57", "58"].iter().any(|class| error.sqlstate.starts_with(class))
+                ["08004", "40", "53", "57", "58"].iter().any(|class| error.sqlstate.starts_with(class))
             }
         }
     }

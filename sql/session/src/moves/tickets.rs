@@ -14,7 +14,7 @@ use core_domain::time::cluster_micros;
 use executor::ddl::role::mac;
 use login::Transport;
 use serde::{Deserialize, Serialize};
-use sql_error::SqlResult;
+use sql_error::{SqlResult, sqlstate};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,14 +58,18 @@ pub struct Reopened {
 
 impl Server {
     /// # Errors
-    /// 28000 for a ticket that is not valid, and those of [`connect`](Self::connect).
+    /// 08004 for a ticket that this cluster has not issued, 28000 for one that is no longer valid, and those of [`connect`](Self::connect).
     pub async fn reopen(
         self: &Arc<Self>,
         ticket: &Sealed,
         permits: Arc<dyn Permits>,
     ) -> SqlResult<Reopened> {
-        let Ticket { login, lineage, issuer, expires_at, basis } =
-            Seals::new(&self.config.token_key, 0).open(Purpose::Ticket, ticket)?;
+        let opened = Seals::new(&self.config.token_key, 0).open(Purpose::Ticket, ticket);
+        // An address of the proxy may lead to another cluster by now. The proxy then tries its other nodes.
+        let Ticket { login, lineage, issuer, expires_at, basis } = opened.map_err(|mut error| {
+            error.sqlstate = sqlstate::SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION.into();
+            error
+        })?;
         if expires_at < cluster_micros() {
             return Err(cannot_move("Its ticket has expired."));
         }
