@@ -3,10 +3,10 @@
 use crate::backups::export::BackupJob;
 use crate::backups::restore::RestoreJob;
 use crate::backups::{BackupSchedule, Backups};
+use crate::change_jobs::{ChangeJob, IndexJob};
 use crate::expiry::{ExpiryJob, ExpirySchedule};
 use crate::feeds::{Feeds, upkeep};
 use crate::handoff::service::Merges;
-use crate::online_index::IndexJob;
 use crate::subscriptions::SubscriptionJob;
 use crate::subscriptions::statements::Subscriptions;
 use core_domain::KvStore;
@@ -21,6 +21,7 @@ static JOB_KINDS: Kinds<Server> = Kinds {
     backup: &BackupJob,
     restore: &RestoreJob,
     index: &IndexJob,
+    change: &ChangeJob,
     expiry: &ExpiryJob,
     subscription: &SubscriptionJob,
 };

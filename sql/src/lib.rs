@@ -9,7 +9,7 @@
 //! backups/        backup and restore, as jobs
 //! subscriptions/  applies the streams of other servers, as jobs
 //! feeds/          replication slots and their streams
-//! online_index/   CREATE and DROP INDEX CONCURRENTLY, as jobs
+//! change_jobs.rs  schema changes whose sessions are gone
 //! expiry/         deletes rows that have expired, as jobs
 //! handoff/        applies provisional writes to their tables, and resolves conflicts
 //! ```
@@ -18,11 +18,11 @@
 
 mod assembly;
 mod backups;
+mod change_jobs;
 pub mod console;
 mod expiry;
 mod feeds;
 mod handoff;
-mod online_index;
 mod subscriptions;
 
 pub use assembly::start;

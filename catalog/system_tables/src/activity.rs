@@ -27,6 +27,8 @@ pub(crate) fn rows_of(name: &str) -> Option<Rows> {
         "pg_statio_all_sequences" | "pg_statio_user_sequences" => sequences,
         "pg_stat_gssapi" => gssapi,
         "pg_stat_ssl" => ssl,
+        "pg_stat_progress_create_index" => crate::progress::index_builds,
+        "pg_stat_progress_cluster" => crate::progress::table_scans,
         "pg_stat_user_functions" => functions,
         "pg_prepared_xacts" => prepared_transactions,
         "pg_stat_statements" => statements,

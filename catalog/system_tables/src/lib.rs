@@ -33,6 +33,7 @@
 //! memberships         pg_auth_members
 //! operations          shanghai.jobs, shanghai.versions, shanghai.encryption_keys
 //! policies            pg_policy
+//! progress            pg_stat_progress_*
 //! statistics          pg_stats, pg_statistic_ext
 //! text_search         pg_ts_*
 //! type_comments       the comments on built-in types
@@ -67,6 +68,7 @@ pub mod partitions;
 mod policies;
 mod privileges;
 mod programs;
+mod progress;
 mod publications;
 mod relations;
 mod routines;
@@ -80,8 +82,8 @@ mod types;
 
 pub use constraints::constraint_row;
 pub use context::activity::{
-    DatabaseUsage, FunctionUsage, PreparedTransactionInfo, RelationUsage, SpanInfo, StatementInfo,
-    StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
+    ChangeKind, ChangePhase, ChangeProgress, DatabaseUsage, FunctionUsage, PreparedTransactionInfo,
+    RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
 };
 pub use context::operations::{JobInfo, KeyUsage, RangeCheckInfo, VersionInfo};
 pub use context::sought::Sought;

@@ -38,8 +38,10 @@ listed_enum! {
         ExportPageSteps,
         /// Values in the first block that a node takes from a sequence.
         SequenceBlock,
-        /// Rows in one transaction of a concurrent index build.
-        BackfillRows,
+        /// Changed rows that an online schema change applies at once.
+        CatchUpRows,
+        /// Bytes of tables from which a schema change is online.
+        OnlineChangeBytes,
         /// Parts in a row that append to an index before a large transaction sends long ones.
         AppendingParts,
         /// Bytes of versions in one log entry from which a replica ingests them.
@@ -92,7 +94,8 @@ impl Limit {
             Self::SnapshotChunkBytes => 4096,
             Self::ExportPageSteps => 50,
             Self::SequenceBlock => 2,
-            Self::BackfillRows => 3,
+            Self::CatchUpRows => 3,
+            Self::OnlineChangeBytes => 0,
             Self::AppendingParts => 1,
             Self::IngestedBytes => 400,
             Self::ExchangePageBytes => 16,

@@ -139,6 +139,8 @@ listed_enum! {
         SuspicionOverridesLeases,
         /// A moved session repeats a transaction whose commit is still undecided (rule 28).
         ReplaysAbortNothing,
+        /// An online schema change does not catch up once it has its locks.
+        LastCatchUpIsSkipped,
     }
 }
 

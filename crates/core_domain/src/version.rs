@@ -53,6 +53,10 @@ pub enum Feature {
     ShortLeases,
     /// Sessions that move between nodes, and requests that abort a transaction.
     Proxies,
+    /// Jobs of online schema changes, and the questions about their progress and disk space.
+    SchemaChangeJobs,
+    /// The records from which dropped objects can be brought back.
+    Undrop,
 }
 
 impl Feature {
@@ -71,6 +75,8 @@ impl Feature {
             | Self::LockRecovery
             | Self::ShortLeases
             | Self::Proxies
+            | Self::SchemaChangeJobs
+            | Self::Undrop
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -90,6 +96,8 @@ impl fmt::Display for Feature {
             Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
             Self::LargeValues => "large values and large objects",
+            Self::SchemaChangeJobs => "jobs of schema changes",
+            Self::Undrop => "statements that bring back dropped objects",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",

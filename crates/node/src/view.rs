@@ -129,6 +129,10 @@ impl sql::ClusterView for View {
         })
     }
 
+    fn has_room(&self, bytes: u64) -> bool {
+        self.store.engine().has_room(storage::Claim::Rows, bytes)
+    }
+
     fn cluster_version(&self) -> ClusterVersion {
         self.transport.cluster_version().clone()
     }

@@ -42,6 +42,20 @@ pub async fn lock_record<T: DeserializeOwned>(
     lock_value(txn, key).await?.map(|value| decode(key, &value)).transpose()
 }
 
+/// As [`lock_record`], but a change since the snapshot of `txn` is no conflict.
+pub async fn claim_record<T: DeserializeOwned>(
+    txn: &dyn KvLocks,
+    key: &Key,
+) -> SqlResult<Option<T>> {
+    let keys = std::slice::from_ref(key);
+    match txn.claim(keys, LockMode::Exclusive, WaitPolicy::Wait(None)).await?.pop() {
+        Some(LockedValue::Locked { value, .. }) => value.map(|own| decode(key, &own)).transpose(),
+        Some(LockedValue::Skipped) | None => {
+            Err(SqlError::internal(format!("{key} was not locked")))
+        }
+    }
+}
+
 pub async fn read_record<T: DeserializeOwned>(
     txn: &dyn KvReads,
     key: &Key,

@@ -21,7 +21,7 @@ use expr::{EvalContext, Expr, Needs};
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
 use sql_base::Row;
-use sql_base::memory::Kept;
+use sql_base::memory::{Kept, row_bytes};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -50,6 +50,14 @@ pub struct Found {
 impl AsMut<[Datum]> for Found {
     fn as_mut(&mut self) -> &mut [Datum] {
         &mut self.row
+    }
+}
+
+impl ExecContext {
+    /// As [`note_work`](Self::note_work), for rows that a schema change has read.
+    pub async fn note_page(&self, page: &[Found]) -> SqlResult<()> {
+        let bytes = page.iter().map(|found| found.key.len() + row_bytes(&found.row));
+        self.note_work(page.len(), bytes.sum()).await
     }
 }
 
@@ -243,7 +251,7 @@ impl Cursor {
     }
 
     /// Rows whose leading key columns equal `values`; all rows if there are none.
-    pub(crate) fn by_key_prefix(
+    pub fn by_key_prefix(
         code: &Arc<TableCode>,
         values: &[Datum],
         read_at: ReadAt,
@@ -353,7 +361,7 @@ impl Cursor {
     }
 
     /// Replaces what is left to read by `spans` of the same index.
-    pub(crate) fn read_instead(&mut self, spans: Vec<Span>) {
+    pub fn read_instead(&mut self, spans: Vec<Span>) {
         self.source = Source::Spans(spans.into());
     }
 
@@ -432,7 +440,7 @@ impl Cursor {
     }
 
     /// The same, but of the large values only those are fetched that the caller `needs`.
-    pub(crate) async fn next_for(
+    pub async fn next_for(
         &mut self,
         ctx: &ExecContext,
         wanted: &[usize],

@@ -163,6 +163,12 @@ impl Hits {
         Ok(kept)
     }
 
+    /// Of all its keys and values.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        self.rows.bytes()
+    }
+
     /// How many have not been taken.
     #[inline]
     pub fn left(&self) -> usize {

@@ -3,7 +3,8 @@
 //! ```text
 //! Statements
 //!   statement          the entry, and what a statement answers
-//!   ddl, copy, explain, analyze
+//!   copy, explain, analyze
+//!   fill               the rows of CREATE TABLE AS
 //!   parts              queries that lock their rows as the client fetches them
 //!   dispatch           hands a query or a write to the executor for its kind
 //!   built_in_routines  functions that run statements, such as crosstab
@@ -32,6 +33,7 @@
 //!   current_rows       the rows that WHERE CURRENT OF means
 //!   prefetch           keys that were read ahead for a subquery
 //!   profile            counters for EXPLAIN ANALYZE
+//!   progress           how far a schema change has come
 //! Tables
 //!   hits, stored_row   rows before they are decoded
 //!   large_values       fetches the values that are stored outside their rows
@@ -46,19 +48,19 @@
 //! depends on DataFusion or Arrow. No statement's transaction begins or commits here.
 
 pub mod access;
-mod analyze;
+pub mod analyze;
 pub mod built_in_routines;
 pub mod calls;
 pub mod change_log;
 pub mod copy;
 pub mod current_rows;
-pub mod ddl;
 pub mod deferred;
 pub mod dispatch;
 pub mod displaced;
 pub mod distribution;
 pub mod execution;
 pub mod explain;
+pub mod fill;
 pub mod hits;
 #[cfg(test)]
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
@@ -74,6 +76,7 @@ pub mod parts;
 pub mod point;
 mod prefetch;
 pub mod profile;
+pub mod progress;
 pub mod projection;
 mod row_locks;
 mod row_subqueries;

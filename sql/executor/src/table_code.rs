@@ -269,7 +269,7 @@ impl IndexCode {
     }
 
     /// Lends the key and value of that entry to `take`, if there is one. The key is built in `scratch`.
-    pub(crate) fn lend_entry(
+    pub fn lend_entry(
         &self,
         (row_key, row): (&[u8], &[Datum]),
         eval: &EvalContext<'_>,
@@ -358,7 +358,7 @@ impl IndexCode {
     }
 
     /// Whether an update that keeps the row's key leaves its entries as they are.
-    pub(crate) fn is_unaffected(&self, old: &[Datum], new: &[Datum]) -> bool {
+    pub fn is_unaffected(&self, old: &[Datum], new: &[Datum]) -> bool {
         self.columns().all(|at| expr::is_identical(&old[at], &new[at]))
     }
 

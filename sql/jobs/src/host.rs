@@ -1,7 +1,9 @@
 //! What jobs need of the node that they run on.
 
 use core_domain::{DomainEvent, KvStore, NodeId};
+use parking_lot::Mutex;
 use settings::system::SystemSettings;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::Notify;
@@ -32,6 +34,8 @@ pub struct Jobs {
     pub wake: Arc<Notify>,
     /// A job on this node has ended.
     pub ended: Notify,
+    /// The jobs that sessions of this node run. The runner leaves them alone.
+    pub(crate) attached: Mutex<HashSet<u64>>,
 }
 
 impl Jobs {

@@ -6,6 +6,7 @@
 //!                              └───────────────┘
 //!
 //! runner.rs  decides which jobs this node runs
+//! attachment.rs  a job that a client's session runs
 //! run.rs     one node's attempt at one job: claim, heartbeats, retries, the end
 //! pacer.rs   leaves room for clients
 //! store.rs   the rows of jobs in the system range
@@ -19,6 +20,7 @@
 //!
 //! Invariants: this crate carries out no task itself, and opens no session.
 
+mod attachment;
 mod host;
 mod job;
 mod pacer;
@@ -27,10 +29,13 @@ mod runner;
 pub mod store;
 mod task;
 
+pub use attachment::Attachment;
 pub use host::{JobHost, Jobs};
 pub use job::{Job, Progress, Status};
+pub use pacer::Pacer;
 pub use run::{JobKind, Kinds, PATIENCE, Run, persistently};
 pub use runner::{JobSchedule, TAKEOVER_TIMEOUT, run_jobs};
 pub use task::{
-    BackupTask, Checkpoint, ExpiryTask, Goal, IndexTask, RestoreTask, SubscriptionTask, Task,
+    BackupTask, ChangeStatement, ChangeTask, Checkpoint, ExpiryTask, Goal, IndexTask, RestoreTask,
+    SubscriptionTask, Task,
 };

@@ -13,7 +13,7 @@ const BUSY_STATEMENTS_PER_SECOND: f64 = 20.0;
 const WORK_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
-pub(crate) struct Pacer {
+pub struct Pacer {
     are_clients_busy: AtomicBool,
 }
 
@@ -30,9 +30,16 @@ impl Pacer {
         }
     }
 
-    pub async fn pause(&self, settings: &SystemSettings, worked: Duration, bytes: usize) {
+    /// The work gets so many `shares` of `job_time_share`.
+    pub async fn pause(
+        &self,
+        settings: &SystemSettings,
+        shares: f64,
+        worked: Duration,
+        bytes: usize,
+    ) {
         let share = if self.are_clients_busy.load(Ordering::Relaxed) {
-            settings.number("job_time_share")
+            (shares * settings.number::<f64>("job_time_share")).min(1.0)
         } else {
             1.0
         };

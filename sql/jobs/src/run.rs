@@ -4,7 +4,9 @@ use crate::host::JobHost;
 use crate::job::{Failure, Job, Progress, Status, cancelled};
 use crate::pacer::Pacer;
 use crate::store;
-use crate::task::{BackupTask, ExpiryTask, IndexTask, RestoreTask, SubscriptionTask, Task};
+use crate::task::{
+    BackupTask, ChangeTask, ExpiryTask, IndexTask, RestoreTask, SubscriptionTask, Task,
+};
 use async_trait::async_trait;
 use backup::Pace;
 use core_domain::blocking::suspendable;
@@ -24,7 +26,6 @@ pub const PATIENCE: Duration = Duration::from_secs(5 * 60);
 
 pub struct Run<H: 'static> {
     pub server: Arc<H>,
-    kinds: &'static Kinds<H>,
     pub id: u64,
     pub recovery: u64,
     claim: u64,
@@ -36,40 +37,48 @@ pub struct Run<H: 'static> {
 }
 
 impl<H: JobHost> Run<H> {
-    /// Claims the job, unless it has changed since it was `seen`, and runs it to its end.
-    pub async fn take(server: Arc<H>, kinds: &'static Kinds<H>, seen: Job) {
-        let (id, claim) = (seen.id, seen.claim + 1);
-        let run = Self {
+    /// For the next claim of `seen`.
+    pub(crate) fn new(server: Arc<H>, seen: &Job) -> Self {
+        Self {
             recovery: seen.recovery,
             server,
-            kinds,
-            id,
-            claim,
+            id: seen.id,
+            claim: seen.claim + 1,
             progress: Mutex::new(seen.progress),
-            tracker: seen.task.service().tracker().about(Subject::Job(id)),
+            tracker: seen.task.service().tracker().about(Subject::Job(seen.id)),
             pacer: Pacer::default(),
-        };
+        }
+    }
+
+    /// Claims the job, unless it has changed since it was `seen`, and runs it to its end.
+    pub async fn take(server: Arc<H>, kinds: &'static Kinds<H>, seen: Job) {
+        let run = Self::new(server, &seen);
         run.tracker.begin_step();
         if run.claim(&seen).await != Ok(true) {
             return tokio::time::sleep(RETRY_PAUSE).await;
         }
         // Its own task, so that a panic fails the job instead of starting it again.
         let (run, mut working) = (Arc::new(run), tokio::task::JoinSet::new());
-        working.spawn(suspendable(run.clone().work()));
+        working.spawn(suspendable(run.clone().work(kinds)));
         let outcome = working.join_next().await.and_then(Result::ok);
-        run.tracker.begin_step();
-        if let Err(error) =
-            outcome.unwrap_or_else(|| Err(SqlError::internal("the job has crashed")))
-            && let Err(error) = persistently(|| run.fail(&error)).await
-        {
+        match outcome.unwrap_or_else(|| Err(SqlError::internal("the job has crashed"))) {
+            Ok(()) => run.tracker.finish(),
+            Err(error) => run.end(Some(kinds), &error, false).await,
+        }
+        run.server.jobs().ended.notify_waiters();
+    }
+
+    /// Records that the job has stopped for `error`, unless its work has been committed.
+    pub(crate) async fn end(&self, kinds: Option<&Kinds<H>>, error: &SqlError, is_cancelled: bool) {
+        self.tracker.begin_step();
+        if let Err(error) = persistently(|| self.record_end(kinds, error, is_cancelled)).await {
             tracing::warn!(
                 target: "sql::jobs::run",
-                job = id, %error, "failed to record the end of a job"
+                job = self.id, %error, "failed to record the end of a job"
             );
             tokio::time::sleep(RETRY_PAUSE).await;
         }
-        run.tracker.finish();
-        run.server.jobs().ended.notify_waiters();
+        self.tracker.finish();
     }
 
     async fn claim(&self, seen: &Job) -> SqlResult<bool> {
@@ -91,10 +100,10 @@ impl<H: JobHost> Run<H> {
         Ok(true)
     }
 
-    async fn work(self: Arc<Self>) -> SqlResult<()> {
+    async fn work(self: Arc<Self>, kinds: &'static Kinds<H>) -> SqlResult<()> {
         let attempt = || {
             self.tracker.attempt(Box::pin(async {
-                self.kinds.carry_out(self.update(|_| {}).await?.task, &self).await
+                kinds.carry_out(self.update(|_| {}).await?.task, &self).await
             }))
         };
         tokio::select! {
@@ -105,7 +114,7 @@ impl<H: JobHost> Run<H> {
     }
 
     /// Returns when the job is cancelled or taken over, or the cluster recovered.
-    async fn send_heartbeats(&self) -> SqlError {
+    pub(crate) async fn send_heartbeats(&self) -> SqlError {
         loop {
             tokio::time::sleep(HEARTBEAT_INTERVAL).await;
             let beat = async {
@@ -172,6 +181,18 @@ impl<H: JobHost> Run<H> {
         Ok(job)
     }
 
+    /// For the transaction of a schema change, which may keep an old snapshot and so cannot [`succeed`](Self::succeed).
+    ///
+    /// # Errors
+    /// As [`lock`](Self::lock).
+    pub async fn commit_with(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
+        let mut job = self.lock(txn).await?;
+        if let Task::Change(change) = &mut job.task {
+            change.has_committed = true;
+        }
+        self.save(txn, job)
+    }
+
     /// The job has succeeded once `txn` commits.
     pub async fn succeed(&self, txn: &dyn KvTransaction, job: Job) -> SqlResult<()> {
         let progress = Progress { fraction: 1.0, ..*self.progress.lock() };
@@ -184,27 +205,38 @@ impl<H: JobHost> Run<H> {
             self.tracker.progress();
         }
         self.tracker.pause();
-        self.pacer.pause(&self.server.settings(), began.elapsed(), bytes).await;
+        self.pacer.pause(&self.server.settings(), 1.0, began.elapsed(), bytes).await;
         self.tracker.begin_step();
         admission::controller().admit(admission::Priority::Job).await;
     }
 
-    async fn fail(&self, error: &SqlError) -> SqlResult<()> {
+    async fn record_end(
+        &self,
+        kinds: Option<&Kinds<H>>,
+        error: &SqlError,
+        is_cancelled: bool,
+    ) -> SqlResult<()> {
         let txn = records::begin(self.server.kv()).await?;
         let Some(job) = store::lock(&*txn, self.id).await?.filter(|job| job.claim == self.claim)
         else {
             return Ok(());
         };
+        if matches!(&job.task, Task::Change(change) if change.has_committed) {
+            self.succeed(&*txn, job).await?;
+            return Ok(txn.commit().await.map(drop)?);
+        }
         let failure = Failure {
             sqlstate: error.sqlstate.clone(),
             message: error.message.clone(),
             detail: error.detail.clone(),
             hint: error.hint.clone(),
         };
-        let is_cancelled = job.status == Status::Cancelling;
+        let is_cancelled = is_cancelled || job.status == Status::Cancelling;
         let description =
             format!("job {} ({}) has failed: {}", job.id, job.description, error.message);
-        self.kinds.clean_up(&job.task, self, &*txn, error).await?;
+        if let Some(kinds) = kinds {
+            kinds.clean_up(&job.task, self, &*txn, error).await?;
+        }
         store::finish(
             &*txn,
             job,
@@ -272,6 +304,7 @@ pub struct Kinds<H: 'static> {
     pub backup: &'static dyn JobKind<H, BackupTask>,
     pub restore: &'static dyn JobKind<H, RestoreTask>,
     pub index: &'static dyn JobKind<H, IndexTask>,
+    pub change: &'static dyn JobKind<H, ChangeTask>,
     pub expiry: &'static dyn JobKind<H, ExpiryTask>,
     pub subscription: &'static dyn JobKind<H, SubscriptionTask>,
 }
@@ -282,6 +315,7 @@ impl<H: JobHost> Kinds<H> {
             Task::Backup(task) => self.backup.carry_out(task, run).await,
             Task::Restore(task) => self.restore.carry_out(task, run).await,
             Task::Index(task) => self.index.carry_out(task, run).await,
+            Task::Change(task) => self.change.carry_out(task, run).await,
             Task::Expiry(task) => self.expiry.carry_out(task, run).await,
             Task::Subscription(task) => self.subscription.carry_out(task, run).await,
         }
@@ -298,6 +332,7 @@ impl<H: JobHost> Kinds<H> {
             Task::Backup(task) => self.backup.clean_up(task, run, txn, error).await,
             Task::Restore(task) => self.restore.clean_up(task, run, txn, error).await,
             Task::Index(task) => self.index.clean_up(task, run, txn, error).await,
+            Task::Change(task) => self.change.clean_up(task, run, txn, error).await,
             Task::Expiry(task) => self.expiry.clean_up(task, run, txn, error).await,
             Task::Subscription(task) => self.subscription.clean_up(task, run, txn, error).await,
         }

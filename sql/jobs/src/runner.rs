@@ -81,6 +81,9 @@ impl Runner {
             active.iter().any(|job| job.id == *id && job.heartbeats == *heartbeats)
         });
         for job in self.claimable(&active, server.node(), Instant::now()) {
+            if server.jobs().attached.lock().contains(&job.id) {
+                continue;
+            }
             if let Some((_, tracker)) = self.claims.get(&job.id) {
                 tracker.end_attempt(Some(Blocker::Error(None)));
             } else {

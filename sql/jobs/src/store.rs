@@ -14,7 +14,7 @@ use catalog::Rights;
 use catalog::builtin::roles::READ_ALL_STATS;
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, WaitPolicy};
-use sql_base::records::{lock_record, put_record, read_all, read_record, scan};
+use sql_base::records::{claim_record, lock_record, put_record, read_all, read_record, scan};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
 use system_tables::JobInfo;
@@ -22,7 +22,7 @@ use system_tables::JobInfo;
 const ACTIVE: &str = "jobs/active/";
 const DONE: &str = "jobs/done/";
 const SCHEDULED: &str = "jobs/scheduled/";
-/// For each kind of job on its own, so that index builds, which any table owner can start, leave room for backups.
+/// For each kind of job on its own, so that schema changes, which any table owner can start, leave room for backups.
 const ACTIVE_MAX: usize = 100;
 const DONE_MAX: usize = 500;
 const SCHEDULED_MAX: usize = 100;
@@ -85,13 +85,13 @@ fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
         Task::Restore(_) => "restores",
         Task::Expiry(_) => "deletions of expired rows",
         Task::Subscription(_) => "subscriptions",
-        Task::Index(_) => "concurrent index changes",
+        Task::Index(_) | Task::Change(_) => "schema changes",
     }
 }
 
-/// `None` if it has ended.
+/// Returns the newest row, whatever the isolation level of `txn` is. `None` if the job has ended.
 pub async fn lock(txn: &dyn KvTransaction, id: u64) -> SqlResult<Option<Job>> {
-    lock_record(txn, &key(ACTIVE, id)).await
+    claim_record(txn, &key(ACTIVE, id)).await
 }
 
 pub fn save(txn: &dyn KvTransaction, job: &Job) -> SqlResult<()> {

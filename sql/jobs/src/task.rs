@@ -1,7 +1,7 @@
 //! What each kind of job stores: its arguments, and how far it has come.
 
 use backup::Link;
-use catalog::{IndexDescriptor, Oid};
+use catalog::Oid;
 use core_domain::services::Service;
 use core_domain::{Span, Timestamp, TxnId};
 use schema_changes::restore::{Reservation, Selection};
@@ -16,6 +16,8 @@ pub enum Task {
     Index(IndexTask),
     Expiry(ExpiryTask),
     Subscription(SubscriptionTask),
+    /// Needs cluster version 9.
+    Change(ChangeTask),
 }
 
 impl Task {
@@ -26,6 +28,8 @@ impl Task {
             Self::Expiry(_) => "expiry",
             Self::Index(index) => index.kind(),
             Self::Subscription(_) => "subscription",
+            Self::Change(change) if change.creates_index => "create index",
+            Self::Change(_) => "schema change",
         }
     }
 
@@ -34,7 +38,7 @@ impl Task {
             Self::Backup(_) => Service::Backups,
             Self::Restore(_) => Service::Restores,
             Self::Expiry(_) => Service::Expiry,
-            Self::Index(_) => Service::IndexBuilds,
+            Self::Index(_) | Self::Change(_) => Service::IndexBuilds,
             Self::Subscription(_) => Service::Subscriptions,
         }
     }
@@ -44,7 +48,7 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.finished.map(|link| link.end),
             Self::Restore(restore) => Some(restore.at),
-            Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) => None,
+            Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) | Self::Change(_) => None,
         }
     }
 
@@ -52,7 +56,11 @@ impl Task {
     pub fn queue(&self) -> Option<&str> {
         match self {
             Self::Backup(backup) => Some(&backup.url),
-            Self::Restore(_) | Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) => None,
+            Self::Restore(_)
+            | Self::Index(_)
+            | Self::Subscription(_)
+            | Self::Expiry(_)
+            | Self::Change(_) => None,
         }
     }
 }
@@ -104,6 +112,28 @@ pub struct RestoreTask {
     pub checkpoint: Option<(Timestamp, usize)>,
 }
 
+/// An online schema change outside a transaction block.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChangeTask {
+    pub creates_index: bool,
+    /// `None` if only its own session can run it.
+    pub statement: Option<ChangeStatement>,
+    /// The change's own transaction sets it.
+    pub has_committed: bool,
+}
+
+/// What another node needs in order to run the statement.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChangeStatement {
+    pub sql: String,
+    pub role: Oid,
+    pub database: Oid,
+    pub settings: Vec<(String, String)>,
+    /// The tables that it names, each with a digest of its definition before the change.
+    pub tables: Vec<(Oid, Vec<u8>)>,
+}
+
+/// CREATE or DROP INDEX CONCURRENTLY, as a node of format 8 or earlier has stored it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IndexTask {
     pub goal: Goal,
@@ -118,22 +148,6 @@ pub struct IndexTask {
 }
 
 impl IndexTask {
-    pub fn new(
-        goal: Goal,
-        index: &IndexDescriptor,
-        lock_timeout: Option<Duration>,
-        advisory_holder: Option<TxnId>,
-    ) -> Self {
-        Self {
-            goal,
-            index: index.oid,
-            name: index.name.clone(),
-            lock_timeout,
-            advisory_holder,
-            checkpoint: None,
-        }
-    }
-
     pub fn kind(&self) -> &'static str {
         match self.goal {
             Goal::Create => "create index",

@@ -18,6 +18,7 @@ mod table;
 pub use client::Client;
 pub use table::locks::{TableGuards, TableLocks, changed_despite_lock};
 pub use table::peers::LockQuestion;
+pub use table::polite::{Acquired, Wanted};
 pub use table::proofs::{Requester, TableCheck, explain_lost_grant};
 pub use table::queue::{Blocked, TableWait};
 pub use table::{KnownCatalog, LocalSessions, LockManager, LockPeers};

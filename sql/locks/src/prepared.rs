@@ -11,8 +11,7 @@
 
 use crate::client::Client;
 use core_domain::prepared::names_span;
-use core_domain::services::{Blocker, Tracker};
-use core_domain::{KvStore, StatementMode, Timestamp, TxnId, TxnOptions, record};
+use core_domain::{KvStore, StatementMode, TxnId, TxnOptions, record};
 use serde::{Deserialize, Serialize};
 use sql_base::limits::Limits;
 use sql_base::records;
@@ -93,38 +92,6 @@ pub async fn outwait(
         biased;
         ended = until_none(kv, is_in_the_way) => ended.map(|()| true),
         error = core.lock_limit_reached(limits) => Err(error),
-    }
-}
-
-/// Waits for the prepared transactions that began before `before`, and write or lock rows of `table`.
-///
-/// # Errors
-/// 55P03 after `timeout`.
-pub async fn outwait_writers(
-    kv: &dyn KvStore,
-    table: u32,
-    before: Timestamp,
-    timeout: Option<Duration>,
-    tracker: &Tracker,
-) -> SqlResult<()> {
-    let is_older_writer = |held: &PreparedTransaction| {
-        let is_awaited =
-            Timestamp(held.txn.0) < before && held.blocks((table, TableLockMode::Exclusive));
-        if is_awaited {
-            tracker.blocked_by(Blocker::PreparedTransaction(held.txn));
-        }
-        is_awaited
-    };
-    if !list(kv).await?.iter().any(is_older_writer) {
-        return Ok(());
-    }
-    let ended = until_none(kv, is_older_writer);
-    match timeout {
-        Some(timeout) => match tokio::time::timeout(timeout, ended).await {
-            Ok(ended) => ended,
-            Err(_) => Err(SqlError::lock_timeout()),
-        },
-        None => ended.await,
     }
 }
 

@@ -574,6 +574,18 @@ const OWN: &[Spec] = &[
         "Sets when REPEATABLE READ and SERIALIZABLE transactions lock rows: in each statement, or at COMMIT.",
     ),
     user(
+        "online_schema_changes",
+        "on",
+        Domain::Bool,
+        "Lets writers go on during a schema change. When off, a change locks its tables as in PostgreSQL.",
+    ),
+    user(
+        "online_schema_change_min_size",
+        "2048",
+        Domain::Int { min: 0, max: 1 << 20, unit: Unit::Kilobytes },
+        "Sets the size of its tables below which a schema change locks them at once.",
+    ),
+    user(
         "max_staleness",
         "0",
         MS,

@@ -12,7 +12,7 @@ use catalog::{Catalog, Oid};
 use core_domain::{Key, KvTransaction, ReadAt, WaitPolicy};
 use executor::execution::ExecContext;
 use executor::large_objects;
-use executor::{ddl, number_blocks};
+use executor::number_blocks;
 use jobs::{RestoreTask, Run};
 use schema_changes::private::SchemaLocks;
 use schema_changes::restore::{self, Reservation, Restored, Selection, Source, constraints};

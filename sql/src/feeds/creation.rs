@@ -6,8 +6,8 @@
 //! ```
 
 use super::claim::Claim;
+use super::older_writers;
 use super::{position, slots};
-use crate::online_index::older_writers;
 use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
 use core_domain::{AuditKind, TableId, Timestamp};

@@ -8,7 +8,7 @@
 //! stream.rs    START_REPLICATION
 //!
 //! slots.rs     the rows of slots, and their holds on garbage collection    claim.rs     a slot's one reader
-//! creation.rs  finds a new slot's start
+//! creation.rs  finds a new slot's start                                    older_writers.rs  ends the transactions before it
 //! upkeep.rs    ends forgotten slots, trims the logs, and reports to health
 //! commands.rs  the commands of a replication connection
 //! service.rs   what SQL functions and system tables ask
@@ -21,6 +21,7 @@ mod claim;
 pub(crate) mod commands;
 mod creation;
 mod decoder;
+mod older_writers;
 pub(crate) mod options;
 mod output;
 mod position;

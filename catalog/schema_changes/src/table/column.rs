@@ -1,6 +1,6 @@
 //! ALTER TABLE on one column.
 
-use super::{inheritance, not_null, partition};
+use super::{index_state, inheritance, not_null, partition};
 use crate::dependency::{Object, column_readers};
 use crate::{
     AutoIncrement, CatalogChange, DropBehavior, NewColumn, Rewrite, SequenceOptions, Validation,
@@ -228,7 +228,11 @@ pub fn set_type(
     partition::in_covered(change, table, |change, own| {
         set_type(change, own, column, ty.clone(), None, computes)
     })?;
-    let convert = computes || !reads_as(&old, &ty);
+    // The keys of rows and indexes have the width of their type. A generated value may overflow in the old one.
+    let is_widened = is_wider_integer(&old, &ty)
+        && found.generated.is_none()
+        && !edited.row_key_ordinals().iter().any(|at| edited.columns[*at].id == id);
+    let convert = computes || !(is_widened || reads_as(&old, &ty));
     edit_column(change, table, column, |column, _| {
         column.ty = ty;
         if column.default.is_some() && default.is_some() {
@@ -242,8 +246,26 @@ pub fn set_type(
     settle_indexes_on(change, table, id)?;
     if convert {
         rewrite_column(change, table, id)?;
+    } else if is_widened {
+        follow_widened_column(change, table, id)?;
     }
     Ok(convert)
+}
+
+/// Asks for new entries in the indexes that depend on the column, and for a test of the checks that read it.
+fn follow_widened_column(change: &mut CatalogChange, table: Oid, id: ColumnId) -> Result<()> {
+    let current = change.table(table)?;
+    let checks =
+        current.checks().filter(|(own, check)| own.validated && check.columns.contains(&id));
+    let checks = checks.map(|(own, _)| Validation::Constraint { table, constraint: own.oid });
+    change.update.validations.extend(checks);
+    // A predicate may select other rows in the wider type.
+    let mut indexes = current.secondary_indexes().filter(|index| {
+        index.key_columns().any(|own| own == id)
+            || index.include.contains(&id)
+            || index.predicate.is_some()
+    });
+    indexes.try_for_each(|index| index_state::rebuild_index(change, index.oid))
 }
 
 /// Asks for a rewrite that gives a column new values, and for a check of the foreign keys over it.
@@ -577,7 +599,16 @@ fn reads_as(old: &ColumnType, new: &ColumnType) -> bool {
         return widened;
     }
     match (&old.ty, &new.ty) {
-        (SqlType::Numeric, SqlType::Numeric) => new.typmod == -1,
+        (SqlType::Numeric, SqlType::Numeric) => {
+            let scale = |ty: &ColumnType| (ty.typmod - 4) & 0xffff;
+            new.typmod == -1 || widened && scale(old) == scale(new)
+        }
         _ => false,
     }
+}
+
+/// A row stores an integer in the same bytes whatever its type.
+fn is_wider_integer(old: &ColumnType, new: &ColumnType) -> bool {
+    use SqlType::{Int2, Int4, Int8};
+    new.domain.is_none() && matches!((&old.ty, &new.ty), (Int2, Int4 | Int8) | (Int4, Int8))
 }

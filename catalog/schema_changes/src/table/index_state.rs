@@ -41,7 +41,7 @@ pub fn rebuild_index(change: &mut CatalogChange, index: Oid) -> Result<()> {
         .iter()
         .any(|own| own.oid == index && super::can_store_include(change, &table, own));
     for own in table.indexes.iter_mut().filter(|own| own.oid == index) {
-        own.stores_include = stores_include;
+        (own.stores_include, own.state) = (stores_include, IndexState::Public);
         change.update.dropped_spans.push(Span::prefix(Key::index_prefix(table.id, own.id)));
         own.id = table.next_index;
         table.next_index += 1;

@@ -62,6 +62,52 @@ pub struct TlsInfo {
     pub client: Option<[String; 3]>,
 }
 
+/// What a session's schema change is doing, for `pg_stat_progress_create_index` and `pg_stat_progress_cluster`.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct ChangeProgress {
+    pub kind: ChangeKind,
+    pub phase: ChangePhase,
+    pub table: Oid,
+    pub rows_done: u64,
+    /// An estimate, or zero if there is none.
+    pub rows_total: u64,
+    /// Counts from one.
+    pub step: usize,
+    pub steps: usize,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangeKind {
+    /// With its OID.
+    Index(Oid),
+    Reindex(Oid),
+    Rewrite,
+    #[default]
+    Validation,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ChangePhase {
+    #[default]
+    Scanning,
+    /// Sorted keys are written.
+    Loading,
+    CatchingUp,
+    WaitingForLocks,
+}
+
+impl ChangeProgress {
+    /// Of all steps. Loading is not measured, so a scan counts as half of a step that writes.
+    pub fn fraction(&self) -> f64 {
+        let scanned = match self.rows_total {
+            0 => 0.0,
+            total => (self.rows_done as f64 / total as f64).min(1.0),
+        };
+        let share = if self.kind == ChangeKind::Validation { 1.0 } else { 0.5 };
+        ((self.step.saturating_sub(1) as f64 + share * scanned) / self.steps.max(1) as f64).min(1.0)
+    }
+}
+
 /// A row of pg_stat_statements.
 #[derive(Clone, Debug, Default)]
 pub struct StatementInfo {

@@ -32,6 +32,8 @@ pub struct VirtualContext {
     pub view_inspector: Option<Inspector>,
     /// By process id.
     pub tls: HashMap<i32, activity::TlsInfo>,
+    /// By process id.
+    pub changes: HashMap<i32, activity::ChangeProgress>,
     pub function_usage: HashMap<Oid, activity::FunctionUsage>,
 
     /// The start of the transaction, in microseconds since 1970.

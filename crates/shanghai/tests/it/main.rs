@@ -44,7 +44,7 @@ mod lost_writes;
 mod manual;
 mod merges;
 mod notify;
-mod online_indexes;
+mod online_changes;
 mod operations;
 mod partitions;
 mod past;

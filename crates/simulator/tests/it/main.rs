@@ -2,7 +2,7 @@
 
 mod failover;
 mod isolation;
-mod online_indexes;
+mod online_changes;
 mod planted;
 mod regions;
 mod repairs;

@@ -97,7 +97,7 @@ impl Authorizer<'_> {
                 }
             }
             DdlPlan::Reindex { object, .. } => self.require_maintainer(*object),
-            DdlPlan::Refresh { table, query } => {
+            DdlPlan::Refresh { table, query, .. } => {
                 self.require_maintainer(Securable::Relation(*table))?;
                 if query.is_some() { self.rows() } else { Ok(()) }
             }

@@ -297,12 +297,18 @@ fn alter_table_action(
             for known in row.iter_mut().filter(|known| known.name == column.name) {
                 *known = NamedType::new(&column.name, &ty, collation);
             }
+            // Django and Rails write `USING a::bigint` for a plain change of the type.
+            let source = match &value {
+                expr::Expr::Cast { cast, arg, .. } if cast.to == ty => &**arg,
+                other => other,
+            };
+            let is_plain = matches!(source, expr::Expr::Column { index, .. } if Some(*index) == at);
             AlterTable::SetType {
                 column: column.name.clone(),
                 ty,
                 collation,
                 using: value,
-                explicit_using: using.is_some(),
+                explicit_using: using.is_some() && !is_plain,
             }
         }
         A::AddIdentity { column, always, options } => {

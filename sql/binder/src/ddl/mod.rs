@@ -116,8 +116,14 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
         Stmt::Drop { kind, names, if_exists, cascade, concurrently } => {
             bind_drop(binder, *kind, names, *if_exists, *cascade, *concurrently)
         }
-        Stmt::Reindex { kind, name, is_of_system, only_checks } => {
-            reindex::bind_reindex(binder, (*kind, name.as_ref()), *is_of_system, *only_checks)
+        Stmt::Reindex { concurrently, kind, name, is_of_system, only_checks } => {
+            reindex::bind_reindex(
+                binder,
+                (*kind, name.as_ref()),
+                *is_of_system,
+                *only_checks,
+                *concurrently,
+            )
         }
         Stmt::Truncate { tables, restart_identity, cascade } => {
             let oids: Vec<Oid> =

@@ -18,6 +18,7 @@ pub(super) fn bind_reindex(
     (kind, name): (Option<ObjectKind>, Option<&ObjectName>),
     is_of_system: bool,
     only_checks: bool,
+    concurrently: bool,
 ) -> Result<Planned> {
     let (catalog, database) = (binder.context.catalog, binder.context.database);
     let stored =
@@ -59,7 +60,9 @@ pub(super) fn bind_reindex(
     // The rows themselves are the index of the key that they are stored by.
     let indexes =
         tables.into_iter().filter(|own| !own.is_partitioned()).flat_map(|own| &own.indexes);
-    let indexes = indexes.filter(|own| own.id != ROWS_INDEX && own.is_valid() && is_named(own));
+    // As in PostgreSQL, rebuilding an index by its name makes it valid.
+    let takes = |own: &IndexDescriptor| own.is_valid() || index.is_some() && !only_checks;
+    let indexes = indexes.filter(|own| own.id != ROWS_INDEX && takes(own) && is_named(own));
     let indexes = indexes.map(|own| own.oid).collect();
-    Ok(ddl(DdlPlan::Reindex { object, indexes, only_checks }, "REINDEX"))
+    Ok(ddl(DdlPlan::Reindex { concurrently, object, indexes, only_checks }, "REINDEX"))
 }

@@ -161,9 +161,6 @@ pub(super) fn bind_refresh(
             "CONCURRENTLY and WITH NO DATA options cannot be used together",
         ));
     }
-    if concurrently {
-        binder.found.ignore("CONCURRENTLY", "readers wait until the refresh has committed");
-    }
     let statement = syntax::parse_one(&view.definition, catalog::TABLE_OPTIONS)?;
     let Stmt::Query(query) = &*statement.ast else {
         return Err(SqlError::new(
@@ -185,5 +182,5 @@ pub(super) fn bind_refresh(
         ));
     }
     let query = with_data.then(|| plan_query(binder, rel)).transpose()?.map(Box::new);
-    Ok(ddl(DdlPlan::Refresh { table: view.oid, query }, "REFRESH MATERIALIZED VIEW"))
+    Ok(ddl(DdlPlan::Refresh { table: view.oid, concurrently, query }, "REFRESH MATERIALIZED VIEW"))
 }

@@ -242,9 +242,6 @@ fn bind_explain(
             | Stmt::DeclareCursor { .. }
             | Stmt::CreateTableAs(_)
     );
-    if !explainable {
-        return Err(SqlError::new("42601", "syntax error: EXPLAIN needs a plannable statement"));
-    }
     let is_generic = words.options.iter().any(|(name, value)| {
         name.name == "generic_plan"
             && option_is_on(&value.clone().map_or(OptionValue::None, OptionValue::Word))
@@ -254,6 +251,18 @@ fn bind_explain(
         return Err(SqlError::new("22023", message));
     }
     let mut plan = bind_statement(binder, statement)?;
+    if !explainable {
+        let is_change = |ddl: &plan::DdlPlan| {
+            ddl.can_be_online() || ddl.is_local() || matches!(ddl, plan::DdlPlan::Truncate { .. })
+        };
+        if !matches!(&plan.plan, Plan::Ddl(ddl) if is_change(ddl)) {
+            let message = "syntax error: EXPLAIN needs a plannable statement";
+            return Err(SqlError::syntax(message));
+        }
+        if options.analyze {
+            return Err(SqlError::unsupported("EXPLAIN ANALYZE of a schema change"));
+        }
+    }
     if is_generic && !binder.resolver.params.snapshot().is_empty() {
         return Err(SqlError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
     }

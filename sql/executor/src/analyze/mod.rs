@@ -1,7 +1,7 @@
 //! ANALYZE. It reads the newest committed rows and the transaction's own. It takes no locks, and a
 //! SERIALIZABLE transaction does not validate these reads. COMMIT stores the results.
 
-pub(crate) mod rewritten;
+pub mod rewritten;
 
 use crate::execution::{ExecContext, cut_span, readers_max};
 use crate::statistics::sample::{Request, Sample};

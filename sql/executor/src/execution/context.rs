@@ -101,11 +101,37 @@ impl ExecContext {
     }
 
     /// Reads at a freshly allocated timestamp. With optimistic locking it is the snapshot, and the commit validates the read.
-    pub(crate) async fn read_at_now(&self) -> KvResult<ReadAt> {
+    pub async fn read_at_now(&self) -> KvResult<ReadAt> {
+        if let fixed @ ReadAt::Sample(_) = self.read_at {
+            return Ok(fixed);
+        }
         if self.txn.summary().defers_locks {
             return Ok(ReadAt::At(self.snapshot));
         }
         Ok(ReadAt::At(self.host.shared().kv.now().await?))
+    }
+
+    /// How constraint checks and schema changes read: the newest rows, unless it is [fixed](Self::fixed_at).
+    #[inline]
+    pub fn newest(&self) -> ReadAt {
+        match self.read_at {
+            fixed @ ReadAt::Sample(_) => fixed,
+            _ => ReadAt::Latest,
+        }
+    }
+
+    /// A copy for an online schema change, which takes the rows at `at` for the newest. It sees the transaction's own writes.
+    pub fn fixed_at(&self, at: Timestamp) -> Self {
+        Self { read_at: ReadAt::Sample(at), ..self.shallow_clone() }
+    }
+
+    /// Reports work of a schema change, which may then have to pause.
+    ///
+    /// # Errors
+    /// As [`check_cancel`](Self::check_cancel).
+    pub async fn note_work(&self, rows: usize, bytes: usize) -> SqlResult<()> {
+        self.host.progress().advance(rows, bytes).await;
+        self.check_cancel()
     }
 
     /// For the large values of rows that were read at `read_at`.
@@ -117,7 +143,7 @@ impl ExecContext {
     /// For the large values of rows that other transactions cannot update, because this one has locked them.
     #[inline]
     pub fn locked_values(&self) -> ValueReader<'_> {
-        ValueReader { lock_holder: Some(&*self.txn), ..self.values_at(ReadAt::Latest) }
+        ValueReader { lock_holder: Some(&*self.txn), ..self.values_at(self.newest()) }
     }
 
     /// For evaluating expressions on rows.

@@ -4,6 +4,7 @@ use super::{ExecContext, VectorizedEngine};
 use crate::current_rows::CurrentRows;
 use crate::deferred::Deferred;
 use crate::number_blocks::NumberBlocks;
+use crate::progress::Progress;
 use crate::statistics::Statistics;
 use crate::statistics::uncommitted::Uncommitted;
 use crate::table_code::TableCodes;
@@ -129,6 +130,9 @@ pub trait TransactionHost {
     fn uncommitted(&self) -> &Mutex<Uncommitted>;
 
     fn current_rows(&self) -> &CurrentRows;
+
+    /// That of the session's schema change.
+    fn progress(&self) -> &Progress;
 
     /// Where new rows of `table` get their hidden ids.
     fn row_id_source(&self, table: &TableDescriptor) -> crate::sequence::Source;

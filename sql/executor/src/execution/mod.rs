@@ -34,7 +34,7 @@ pub use host::{
 pub(crate) use operator::{ALL, BATCH_ROWS, has_room};
 pub use operator::{Batch, Demand, Input, Operator};
 pub use query::QueryContext;
-pub(crate) use shared_scan::cut_span;
+pub use shared_scan::cut_span;
 pub use shared_scan::{SharedScan, between, cut_at, readers_max};
 pub(crate) use unfetched::{Pending, Unfetched};
 pub(crate) use with_frame::{Frame, FrameState};

@@ -98,7 +98,7 @@ pub fn readers_max(ctx: &ExecContext) -> usize {
 }
 
 /// Adjacent spans that make up `span`, enough of them to keep so many `readers` busy.
-pub(crate) async fn cut_span(
+pub async fn cut_span(
     span: &Span,
     readers: usize,
     read_at: ReadAt,

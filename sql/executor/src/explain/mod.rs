@@ -26,13 +26,13 @@ mod scans;
 mod searches;
 mod statement;
 
-use crate::ddl;
 use crate::dispatch::{Produced, run_rows, with_values};
 use crate::execution::ExecContext;
 use crate::profile::{Actual, Profile};
 use crate::write::provisional::takes_hints;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
+use entry::{Entry, Relationship};
 use operators::Describer;
 use output::Report;
 use plan::{DdlPlan, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
@@ -77,6 +77,27 @@ pub async fn fill_table(
         None => estimate(query, query, &[], options, ctx).await?,
     };
     Ok(lines(&report, options))
+}
+
+/// One thing that a schema change does to a relation.
+pub struct Action {
+    /// `Rewrite`, `Lock`.
+    pub kind: &'static str,
+    pub relation: String,
+    pub details: Vec<(&'static str, String)>,
+}
+
+/// EXPLAIN of a schema change. `mode` says whether writers go on.
+pub fn schema_change(mode: &str, actions: Vec<Action>, options: ExplainOptions) -> Vec<String> {
+    let mut root = Entry::new("Schema Change").detail("Mode", mode);
+    for Action { kind, relation, details } in actions {
+        let entry = Entry::titled(kind, format!("{kind} on {relation}"));
+        let entry = entry.identified("Relation Name", relation);
+        let entry = details.into_iter().fold(entry, |entry, (name, text)| entry.detail(name, text));
+        root = root.child(Relationship::Member, entry);
+    }
+    let guarantee = Guarantee::default();
+    lines(&Report { root, guarantee, planning: Duration::ZERO, execution: None }, options)
 }
 
 /// `query`: the part of `statement` that has a plan to show.
@@ -140,7 +161,7 @@ async fn analyze(
     let whole = match into {
         Some((table, catalog)) => {
             let began = Instant::now();
-            let rows = ddl::fill_table(table, body, catalog, &ctx).await?;
+            let rows = crate::fill::fill_table(table, body, catalog, &ctx).await?;
             let total = began.elapsed();
             Actual { loops: 1, rows, startup: total, total, ..Actual::default() }
         }

@@ -53,7 +53,7 @@ impl IndexCode {
     }
 
     /// The keys of a row's entries in an inverted index, ascending and each once.
-    pub(crate) fn term_entries(
+    pub fn term_entries(
         &self,
         code: &TableCode,
         row: &[Datum],

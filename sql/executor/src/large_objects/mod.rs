@@ -40,7 +40,7 @@ pub fn in_provisional_transaction() -> SqlError {
 }
 
 /// What a DDL statement does to large objects.
-pub(crate) enum Change {
+pub enum Change {
     Named(Vec<Oid>, LargeObjectChange),
     Reassign { roles: Vec<Oid>, to: Oid },
     DropOwned(Vec<Oid>),

@@ -60,7 +60,7 @@ pub fn can_order(kv: &dyn KvStore, sequence: &SequenceDescriptor) -> bool {
 
 /// Ends the oracle's service of `sequence`, which the transaction of `locked` alters. The stored state returns to the last value
 /// that was given out, unless a node has a later block.
-pub(crate) async fn close(
+pub async fn close(
     kv: &dyn KvStore,
     sequence: &SequenceDescriptor,
     locked: LockedSequence<'_>,

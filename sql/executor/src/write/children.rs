@@ -36,12 +36,29 @@ impl<'a> Children<'a> {
 
     /// As they are at one moment, or one that moves meanwhile might not be met.
     pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
-        let (code, columns) = (self.code, self.equal_columns());
-        let now = ctx.read_at_now().await?;
+        let (code, now) = (self.code, ctx.read_at_now().await?);
         if let Some(index) = self.temporal_index() {
             return Box::pin(self.search(index, now, ctx)).await;
         }
-        // An index whose leading columns are the constraint's, in any order, finds them without a scan.
+        let mut cursor = match self.by_index(now, ctx)? {
+            Some(cursor) => cursor,
+            None => Cursor::by_key_prefix(code, &[], now)?,
+        };
+        let all: Vec<usize> = (0..code.width()).collect();
+        let mut found = Vec::new();
+        while let Some(page) = cursor.next_for(ctx, &all, usize::MAX, || self.needs()).await? {
+            ctx.check_cancel()?;
+            for row in page.into_iter().filter(|found| self.have(&found.row, ctx)) {
+                self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
+                found.push(row);
+            }
+        }
+        Ok(found)
+    }
+
+    /// An index whose leading columns are the constraint's, in any order, finds them without a scan.
+    pub fn by_index(&self, now: ReadAt, ctx: &ExecContext) -> SqlResult<Option<Cursor>> {
+        let (code, columns) = (self.code, self.equal_columns());
         let leads = |ordinals: &[usize]| {
             ordinals.len() >= columns.len()
                 && ordinals[..columns.len()].iter().all(|o| columns.contains(o))
@@ -63,24 +80,13 @@ impl<'a> Children<'a> {
         let index = code.indexes.iter().position(|i| {
             i.is_public() && i.predicate.is_none() && leads(&i.ordinals) && finds_all(&i.index)
         });
-        let mut cursor = if leads(&row_key) {
-            Cursor::by_key_prefix(code, &arranged(&row_key), now)?
-        } else if let Some(at) = index {
-            let values = arranged(&code.indexes[at].ordinals);
-            Cursor::by_index_prefix(code, at, &values, now)?
-        } else {
-            Cursor::by_key_prefix(code, &[], now)?
-        };
-        let all: Vec<usize> = (0..code.width()).collect();
-        let mut found = Vec::new();
-        while let Some(page) = cursor.next_for(ctx, &all, usize::MAX, || self.needs()).await? {
-            ctx.check_cancel()?;
-            for row in page.into_iter().filter(|found| self.have(&found.row, ctx)) {
-                self.kept.bytes(row.key.len() + row_bytes(&row.row))?;
-                found.push(row);
-            }
+        if leads(&row_key) {
+            return Cursor::by_key_prefix(code, &arranged(&row_key), now).map(Some);
         }
-        Ok(found)
+        let by = |at: usize| {
+            Cursor::by_index_prefix(code, at, &arranged(&code.indexes[at].ordinals), now)
+        };
+        index.map(by).transpose()
     }
 
     fn equal_columns(&self) -> &[usize] {

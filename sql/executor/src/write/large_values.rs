@@ -35,7 +35,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 
 /// Whether a value of `row` is outside it, or may have to leave it.
 #[inline]
-pub(crate) fn is_large(row: &[Datum]) -> bool {
+pub fn is_large(row: &[Datum]) -> bool {
     let (inline_max, mut total) = (Limit::InlineValueBytes.of(INLINE_BYTES_MAX), 0);
     row.iter().any(|value| {
         let bytes = value.size_bytes() - size_of::<Datum>();
@@ -50,7 +50,7 @@ pub(crate) fn is_large(row: &[Datum]) -> bool {
 ///
 /// # Errors
 /// 54000, and those of the store.
-pub(crate) async fn store(ctx: &ExecContext, code: &TableCode, row: &[Datum]) -> SqlResult<Row> {
+pub async fn store(ctx: &ExecContext, code: &TableCode, row: &[Datum]) -> SqlResult<Row> {
     if let Some(Datum::External(foreign)) = row.iter().find(|value| value.is_external()) {
         foreign.unfetched();
     }

@@ -15,11 +15,9 @@
 
 use super::children::Children;
 use super::parents::{self, Parent};
-use super::periods::Coverage;
 use super::triggers::queue::{Command, Firing};
 use super::writer::Writer;
 use super::{deferred, exclusion, violation};
-use crate::access::Cursor;
 use crate::deferred::{Deferred, Reference, Unchecked};
 use crate::execution::ExecContext;
 use crate::partitions::reordered;
@@ -36,12 +34,9 @@ use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::{SqlError, SqlResult};
 use std::collections::hash_map::Entry;
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
-
-/// Parents that are not looked for again while a new constraint is checked: some ten megabytes.
-const PARENTS_MET_MAX: usize = 100_000;
 
 /// What a statement's row changes demand of other tables.
 #[derive(Default)]
@@ -410,7 +405,7 @@ fn referenced_ancestors<'c>(
 }
 
 /// The parents that `rows` of `child` refer to: their keys, each with one of the rows.
-fn parents_wanted<'r>(
+pub(super) fn parents_wanted<'r>(
     writer: &Writer<'_>,
     constraint: &ConstraintDescriptor,
     key: &ForeignKey,
@@ -459,7 +454,7 @@ pub(super) fn row_with(table: &TableDescriptor, columns: &[usize], values: &[Dat
     row
 }
 
-fn no_parent(
+pub(super) fn no_parent(
     ctx: &ExecContext,
     child: &TableCode,
     constraint: &ConstraintDescriptor,
@@ -468,46 +463,6 @@ fn no_parent(
     row: &Row,
 ) -> SqlError {
     violation::no_parent(child, &constraint.name, key, &parent.table, row, &ctx.types)
-}
-
-/// Whether all rows of `child` had their parents at one moment. Who has written since knows the constraint.
-///
-/// # Errors
-/// 23503.
-pub(crate) async fn check_old_rows(
-    ctx: &Arc<ExecContext>,
-    child: &Arc<TableCode>,
-    constraint: &ConstraintDescriptor,
-    key: &ForeignKey,
-) -> SqlResult<()> {
-    let parent = parent_of(ctx, key)?;
-    let now = ctx.read_at_now().await?;
-    let columns = child.table.ordinals(key.columns.iter().copied());
-    let mut cursor = Cursor::by_key_prefix(child, &[], now)?;
-    let writer = Writer::new(ctx, child.clone());
-    let mut met: HashSet<Key> = HashSet::new();
-    while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
-        ctx.check_cancel()?;
-        if key.has_period {
-            Box::pin(Coverage::new(ctx, child, constraint, key)?.check_rows(&page, None)).await?;
-            continue;
-        }
-        let rows = page.iter().map(|found| &found.row).enumerate();
-        let wanted = parents_wanted(&writer, constraint, key, &parent, rows)?;
-        let wanted = wanted.into_iter().filter(|(key, _)| !met.contains(key));
-        let mut wanted: Vec<(Key, &Row)> = wanted.map(|(key, (_, row))| (key, row)).collect();
-        wanted.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        let (keys, rows): (Vec<Key>, Vec<&Row>) = wanted.into_iter().unzip();
-        let there = ctx.txn.multi_get(&keys, now).await?;
-        if let Some(at) = there.iter().position(Option::is_none) {
-            return Err(no_parent(ctx, child, constraint, key, &parent, rows[at]));
-        }
-        if met.len() + keys.len() > PARENTS_MET_MAX {
-            met.clear();
-        }
-        met.extend(keys);
-    }
-    Ok(())
 }
 
 /// The parent's code by the constraint that points at it.

@@ -1,39 +1,15 @@
 //! Which partition stores a row. A table that is not partitioned is its own only leaf.
 
 use super::violation;
-use crate::access::Cursor;
 use crate::execution::ExecContext;
 use crate::partitions::reordered;
 use crate::table_code::TableCode;
-use catalog::TableDescriptor;
 use core_domain::Key;
 use datum::Datum;
 use plan::Route;
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
-
-/// Whether all rows of `table`, or of its partitions, satisfy their partition constraints.
-pub(crate) async fn check_partition_rows(
-    ctx: &ExecContext,
-    table: &TableDescriptor,
-) -> SqlResult<bool> {
-    let now = ctx.read_at_now().await?;
-    for leaf in ctx.catalog.leaf_partitions(table.oid) {
-        let code = ctx.code(leaf)?;
-        let columns: Vec<usize> = (0..code.width()).collect();
-        let mut cursor = Cursor::by_key_prefix(&code, &[], now)?;
-        while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
-            ctx.check_cancel()?;
-            for found in page {
-                if !admits(ctx, &code, &found.row)? {
-                    return Ok(false);
-                }
-            }
-        }
-    }
-    Ok(true)
-}
 
 /// The leaf that takes a new row of `root`.
 ///
@@ -57,7 +33,7 @@ pub(super) fn route(
 }
 
 /// Whether `row` satisfies the partition constraint of its table, if that has one.
-pub(super) fn admits(ctx: &ExecContext, code: &TableCode, row: &[Datum]) -> SqlResult<bool> {
+pub fn admits(ctx: &ExecContext, code: &TableCode, row: &[Datum]) -> SqlResult<bool> {
     Ok(code.table.parent().is_none()
         || code.partition_constraint(&ctx.catalog)?.admits(row, &ctx.eval())?)
 }

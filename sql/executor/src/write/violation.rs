@@ -48,6 +48,13 @@ fn key_text(
     format!("Key ({})=({})", names.join(", "), values.join(", "))
 }
 
+/// Adds the row to the `error` of a schema change.
+pub fn with_row(error: SqlError, code: &TableCode, row: &[Datum], types: &TypeContext) -> SqlError {
+    error
+        .with_detail(failing_row(code, row, types))
+        .showing(column_ids(&code.table, 0..code.width()))
+}
+
 pub(super) fn not_null(
     code: &TableCode,
     ordinal: usize,

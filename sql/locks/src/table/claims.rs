@@ -38,9 +38,25 @@ pub(super) enum Phase {
 pub(super) struct Claim {
     pub lock: TableWait,
     pub phase: Phase,
+    /// With [`YIELDING`] added while the request yields.
     pub rank: i64,
     /// When it was made, in microseconds since 1970.
     pub since: i64,
+}
+
+/// Ranks lie within a third of this around zero. A node of format 8 takes the sum for a late rank, and lets no request pass.
+const YIELDING: i64 = 3 << 61;
+
+impl Claim {
+    pub fn set_yielding(&mut self, is_yielding: bool) {
+        self.rank = self.place().0 + if is_yielding { YIELDING } else { 0 };
+    }
+
+    /// Its rank, and whether it yields.
+    fn place(&self) -> (i64, bool) {
+        let is_yielding = self.rank > YIELDING / 3 * 2;
+        (self.rank - if is_yielding { YIELDING } else { 0 }, is_yielding)
+    }
 }
 
 /// All claims of one node, by id.
@@ -216,8 +232,9 @@ impl TableLocks {
 }
 
 fn install(table: &mut Table, mirror: &mut Mirror, claim: Claim) {
-    let Claim { lock: TableWait { owner, mode, .. }, phase, rank, since } = claim;
-    let waiter = Waiter { owner, mode, rank, since, free: None };
+    let Claim { lock: TableWait { owner, mode, .. }, phase, since, .. } = claim;
+    let (rank, is_yielding) = claim.place();
+    let waiter = Waiter { owner, mode, rank, is_yielding, since, free: None };
     // Only a granted claim changes its owner.
     table.rename(mirror.claim.lock.owner, owner, mode);
     match phase {

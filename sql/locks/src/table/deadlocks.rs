@@ -12,7 +12,7 @@ use crate::client::Client;
 use core_domain::{LockWait, TxnId};
 use serde::{Deserialize, Serialize};
 use sql_error::{SqlError, sqlstate};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use syntax::locks::TableLockMode;
 
 /// The waits of one node, or of several.
@@ -53,6 +53,22 @@ impl WaitList {
     pub fn add(&mut self, other: WaitList) {
         self.tables.extend(other.tables);
         self.links.extend(other.links);
+    }
+
+    /// The waits of `owner` for other transactions, each once.
+    pub fn waits_of(&self, owner: u64) -> Vec<TableWait> {
+        let mut seen = HashSet::new();
+        let own = self.of(owner).filter(|own| !own.holders.is_empty() || !own.ahead.is_empty());
+        own.map(|own| own.wait).filter(|wait| seen.insert(*wait)).collect()
+    }
+
+    /// The transactions that hold what `owner` waits for.
+    pub fn holders_against(&self, owner: u64) -> BTreeSet<u64> {
+        self.of(owner).flat_map(|own| own.holders.iter().copied()).collect()
+    }
+
+    fn of(&self, owner: u64) -> impl Iterator<Item = &Blocked> {
+        self.tables.iter().map(|(blocked, _)| blocked).filter(move |own| own.wait.owner == owner)
     }
 
     pub fn examine(&self, wait: TableWait, rows: &[LockWait]) -> Finding {
@@ -130,7 +146,6 @@ impl LockManager {
     /// holds advisory locks, which waits as whichever of its two transactions it has asked by.
     pub fn other_waits(&self) -> Vec<(TxnId, TxnId)> {
         let mut waits = self.sessions.advisory_links();
-        waits.extend(self.job_waits.lock().values().flatten().copied());
         for (Blocked { wait, holders, .. }, _) in self.table_locks.waits() {
             waits.extend(holders.into_iter().map(|other| (TxnId(wait.owner), TxnId(other))));
         }

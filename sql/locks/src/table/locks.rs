@@ -9,7 +9,7 @@
 //! weak     AccessShare            SELECT
 //!          RowShare               SELECT ... FOR UPDATE and its kin
 //!          RowExclusive           INSERT, UPDATE, DELETE, COPY FROM
-//! strong   ShareUpdateExclusive   VALIDATE CONSTRAINT
+//! strong   ShareUpdateExclusive   VALIDATE CONSTRAINT, and an online change until it takes its own mode
 //!          Share                  CREATE INDEX
 //!          ShareRowExclusive      ADD FOREIGN KEY
 //!          AccessExclusive        the rest of ALTER TABLE, TRUNCATE, DROP
@@ -26,6 +26,7 @@ use super::LockManager;
 use super::claims::{Mirrors, OwnClaims};
 use super::list::LockList;
 use super::peers::Peers;
+use super::polite::{Acquired, Wanted};
 use super::proofs::{Proofs, Requester, TableCheck};
 use super::queue::{Blocked, Table, TableWait};
 use super::records::LockRecords;
@@ -128,6 +129,8 @@ pub struct TableGuards {
     changed: Vec<(u32, TableLockMode)>,
     /// In a transaction that reads the past: the strong locks of LOCK TABLE, with the rows that no other transaction may write.
     explicit: Vec<((u32, TableLockMode), Option<ReadSpan>)>,
+    /// The tables of an online schema change that has yet to catch up. No statement of the transaction may use them.
+    unsettled: HashSet<u32>,
 }
 
 impl TableGuards {
@@ -144,6 +147,7 @@ impl TableGuards {
             holds_catalog: false,
             changed: Vec::new(),
             explicit: Vec::new(),
+            unsettled: HashSet::default(),
         }
     }
 
@@ -211,9 +215,33 @@ impl TableGuards {
             |&(table, mode)| Request::new(&manager, TableWait { table, owner, mode }, true);
         let requests: Vec<_> = new.iter().map(request).collect();
         let taken = Request::try_acquire_all(&manager, &requests).await;
-        for (request, (table, mode)) in requests.into_iter().zip(new).take(taken) {
-            self.keep(request, table, mode);
-        }
+        requests.into_iter().take(taken).for_each(|request| self.keep(request));
+    }
+
+    /// Those of `locks` that the transaction lacks, to be acquired together.
+    pub fn wanted(&mut self, locks: &[(u32, TableLockMode)], core: &dyn Client) -> Wanted {
+        let (owner, mut seen) = (self.owner, HashSet::default());
+        let new = locks.iter().filter(|lock| !self.held.contains(lock) && seen.insert(**lock));
+        let new = new.map(|&(table, mode)| {
+            (TableWait { table, owner, mode }, self.needs_claim(table, mode))
+        });
+        let locks: Vec<_> = new.collect();
+        self.has_claimed |= locks.iter().any(|(_, needs_claim)| *needs_claim);
+        Wanted { manager: self.manager.clone(), locks, is_waited_for: self.is_waited_for(core) }
+    }
+
+    pub fn keep_all(&mut self, Acquired(requests): Acquired) {
+        requests.into_iter().for_each(|request| self.keep(request));
+    }
+
+    /// From now on only [`wanted`](Self::wanted) locks these tables, and all other ways refuse them.
+    pub fn set_unsettled(&mut self, tables: impl IntoIterator<Item = u32>) {
+        self.unsettled = tables.into_iter().collect();
+    }
+
+    #[inline]
+    pub fn is_unsettled(&self, table: u32) -> bool {
+        !self.unsettled.is_empty() && self.unsettled.contains(&table)
     }
 
     /// NOWAIT: whether `table` is held so from now on. Waits for other nodes, but for no transaction.
@@ -232,6 +260,9 @@ impl TableGuards {
 
     /// Whether `table` is held so from now on, without waiting or asking another node.
     pub fn hold_now(&mut self, table: u32, mode: TableLockMode) -> bool {
+        if self.is_unsettled(table) {
+            return false;
+        }
         if self.held.contains(&(table, mode)) {
             return true;
         }
@@ -433,24 +464,36 @@ impl TableGuards {
         may_wait: bool,
     ) -> SqlResult<bool> {
         let manager = self.manager.clone();
+        if self.is_unsettled(table) {
+            let table = manager.describe_table(table);
+            return Err(SqlError::unsupported("using a table while it is being changed online")
+                .with_detail(format!("{table} has an online schema change that has not caught up."))
+                .with_hint("Use SET online_schema_changes = off."));
+        }
         manager.table_locks.peers.await_learning(core, limits).await?;
         let needs_claim = self.needs_claim(table, mode);
         self.has_claimed |= needs_claim;
         let request =
             Request::new(&manager, TableWait { table, owner: self.owner, mode }, needs_claim);
         if may_wait {
-            // No transaction waits for one that holds nothing.
-            let is_waited_for =
-                !self.held.is_empty() || self.holds_catalog || core.holds_advisory_locks();
-            request.acquire(core, limits, is_waited_for).await?;
+            let (requests, is_waited_for) =
+                (std::slice::from_ref(&request), self.is_waited_for(core));
+            Request::acquire(requests, (core, limits), is_waited_for, std::future::pending())
+                .await?;
         } else if !request.try_acquire(core, limits).await? {
             return Ok(false);
         }
-        self.keep(request, table, mode);
+        self.keep(request);
         Ok(true)
     }
 
-    fn keep(&mut self, request: Request<'_>, table: u32, mode: TableLockMode) {
+    /// No transaction waits for one that holds nothing.
+    fn is_waited_for(&self, core: &dyn Client) -> bool {
+        !self.held.is_empty() || self.holds_catalog || core.holds_advisory_locks()
+    }
+
+    fn keep(&mut self, request: Request) {
+        let TableWait { table, mode, .. } = request.wait;
         self.claims.extend(request.keep().map(|claim| (self.held.len(), claim)));
         let changed = self.manager.table_locks.with_table(table, |table| table.changed);
         self.note_held(table, mode, changed);

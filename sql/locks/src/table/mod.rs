@@ -6,6 +6,7 @@
 //! list.rs       the locks of one transaction, in order
 //! locks.rs      a node's table locks, and what one transaction holds
 //! peers.rs      the calls between nodes for them
+//! polite.rs     a wait for the locks of a schema change that does not stop the tables
 //! proofs.rs     how a commit proves that its table locks have held
 //! queue.rs      the holders and waiters of one table
 //! records.rs    strong table locks in replicated state
@@ -17,6 +18,7 @@ mod deadlocks;
 mod list;
 pub(crate) mod locks;
 pub(crate) mod peers;
+pub(crate) mod polite;
 pub(crate) mod proofs;
 pub(crate) mod queue;
 mod records;
@@ -24,12 +26,11 @@ mod request;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::{Catalog, Oid};
+use catalog::Catalog;
 use core_domain::{KvStore, NodeId, TxnId};
 use locks::TableLocks;
-use parking_lot::Mutex;
 use peers::LockQuestion;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use telemetry::metrics::Histogram;
@@ -45,8 +46,6 @@ pub struct LockManager {
     sessions: Arc<dyn LocalSessions>,
     wait_seconds: Histogram,
     table_locks: TableLocks,
-    /// Pairs of waiter and holder, by the index whose job waits.
-    job_waits: Mutex<HashMap<Oid, Vec<(TxnId, TxnId)>>>,
 }
 
 impl LockManager {
@@ -59,7 +58,7 @@ impl LockManager {
         sessions: Arc<dyn LocalSessions>,
         wait_seconds: Histogram,
     ) -> Arc<Self> {
-        let (table_locks, job_waits) = Default::default();
+        let table_locks = TableLocks::default();
         Arc::new(Self {
             kv,
             node,
@@ -69,22 +68,12 @@ impl LockManager {
             sessions,
             wait_seconds,
             table_locks,
-            job_waits,
         })
     }
 
     #[inline]
     pub fn tables(&self) -> &TableLocks {
         &self.table_locks
-    }
-
-    /// Shows the deadlock detector what the job of `index` waits for, as pairs of waiter and holder.
-    pub fn set_job_waits(&self, index: Oid, waits: Vec<(TxnId, TxnId)>) {
-        self.job_waits.lock().insert(index, waits);
-    }
-
-    pub fn clear_job_waits(&self, index: Oid) {
-        self.job_waits.lock().remove(&index);
     }
 }
 

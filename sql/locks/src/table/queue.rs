@@ -8,6 +8,8 @@
 //! held: t1 read     queue: t2 alter, t3 write     t1 waits for a row of t3: t3 goes first
 //! ```
 //!
+//! A schema change that has waited for a while *yields*: weak requests pass it, and it keeps its place among the strong ones.
+//!
 //! The queue is sorted by rank. A strong request has the same rank on every node, so all nodes serve
 //! strong requests in one order. Ranks follow the wall clock, on which only fairness depends.
 
@@ -58,6 +60,7 @@ pub(super) struct Waiter {
     pub owner: u64,
     pub mode: TableLockMode,
     pub rank: i64,
+    pub is_yielding: bool,
     /// When the wait began, in microseconds since 1970.
     pub since: i64,
     /// Notified when nothing is in the way any more. A request of another node polls instead.
@@ -143,14 +146,24 @@ impl Table {
 
     /// Adds a waiter, or moves it to its new rank.
     pub fn enqueue(&mut self, waiter: Waiter) {
-        let (mode, order) = (waiter.mode, (waiter.rank, waiter.owner));
+        let (mode, order, is_yielding) =
+            (waiter.mode, (waiter.rank, waiter.owner), waiter.is_yielding);
         let before = self.position(waiter.owner, mode).and_then(|at| self.queue.remove(at));
         let at = self.queue.partition_point(|other| (other.rank, other.owner) < order);
         self.queue.insert(at, waiter);
         match before {
             None => self.against_readers += usize::from(mode == TableLockMode::AccessExclusive),
-            Some(before) if before.rank != order.0 => self.wake(mode),
+            Some(before) if (before.rank, before.is_yielding) != (order.0, is_yielding) => {
+                self.wake(mode)
+            }
             Some(_) => {}
+        }
+    }
+
+    pub fn set_yielding(&mut self, owner: u64, mode: TableLockMode, is_yielding: bool) {
+        if let Some(at) = self.position(owner, mode) {
+            self.queue[at].is_yielding = is_yielding;
+            self.wake(mode);
         }
     }
 
@@ -198,6 +211,7 @@ impl Table {
     /// Conflicting waiters that come first.
     fn ahead_of(&self, owner: u64, mode: TableLockMode) -> impl Iterator<Item = u64> + '_ {
         let ahead = self.queue.iter().take(self.place(owner));
+        let ahead = ahead.filter(move |waiter| !waiter.is_yielding || mode.is_strong());
         ahead.filter(move |waiter| waiter.mode.conflicts_with(mode)).map(|waiter| waiter.owner)
     }
 
@@ -231,7 +245,7 @@ mod tests {
         held.iter().for_each(|&(owner, mode)| table.grant(owner, mode));
         for &(owner, mode) in queue {
             let rank = table.rank_for(owner, 7);
-            table.enqueue(Waiter { owner, mode, rank, since: 7, free: None });
+            table.enqueue(Waiter { owner, mode, rank, is_yielding: false, since: 7, free: None });
         }
         table
     }
@@ -248,6 +262,16 @@ mod tests {
         // Readers and writers do not wait for each other, nor readers for a new index.
         let t = table(&[(1, RowExclusive)], &[(2, Share), (3, RowExclusive)]);
         assert!(t.is_free(4, AccessShare) && !t.is_free(4, RowExclusive));
+    }
+
+    #[test]
+    fn only_weak_requests_pass_a_yielding_schema_change() {
+        let mut t = table(&[(1, AccessShare)], &[(2, AccessExclusive), (3, RowExclusive)]);
+        t.set_yielding(2, AccessExclusive, true);
+        assert!(t.is_free(3, RowExclusive) && t.is_free(4, AccessShare));
+        assert!(!t.is_free(4, ShareUpdateExclusive));
+        t.set_yielding(2, AccessExclusive, false);
+        assert!(!t.is_free(4, AccessShare));
     }
 
     #[test]
@@ -273,7 +297,14 @@ mod tests {
             let mut t = Table::default();
             for owner in owners {
                 let rank = 10 - owner as i64;
-                t.enqueue(Waiter { owner, mode: Exclusive, rank, since: 0, free: None });
+                t.enqueue(Waiter {
+                    owner,
+                    mode: Exclusive,
+                    rank,
+                    is_yielding: false,
+                    since: 0,
+                    free: None,
+                });
             }
             assert!(t.is_free(2, Exclusive) && !t.is_free(1, Exclusive));
         }

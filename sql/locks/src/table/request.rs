@@ -12,11 +12,13 @@
 use super::LockManager;
 use super::claims::{Claim, Phase};
 use super::deadlocks::Finding;
+use super::peers::Answers;
 use super::queue::{TableWait, Waiter, front_rank};
 use crate::client::Client;
 use core_domain::time::cluster_micros;
 use sql_base::limits::Limits;
 use sql_error::{SqlError, SqlResult};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -30,9 +32,9 @@ const SEARCH_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const SEARCH_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Withdrawn when dropped, unless it is kept.
-pub(super) struct Request<'a> {
-    manager: &'a LockManager,
-    wait: TableWait,
+pub(super) struct Request {
+    manager: Arc<LockManager>,
+    pub wait: TableWait,
     since: i64,
     free: Arc<Notify>,
     /// Its id among this node's claims, if other nodes must grant it.
@@ -48,59 +50,67 @@ enum Attempt {
     Unanswered,
 }
 
-impl<'a> Request<'a> {
-    pub fn new(manager: &'a LockManager, wait: TableWait, needs_claim: bool) -> Self {
+impl Request {
+    pub fn new(manager: &Arc<LockManager>, wait: TableWait, needs_claim: bool) -> Self {
         let (locks, TableWait { table, owner, mode }) = (&manager.table_locks, wait);
         let (since, free) = (cluster_micros(), Arc::new(Notify::new()));
         let rank = locks.with_table(table, |table| {
-            let rank = table.rank_for(owner, since);
-            table.enqueue(Waiter { owner, mode, rank, since, free: Some(free.clone()) });
+            let (rank, free) = (table.rank_for(owner, since), Some(free.clone()));
+            table.enqueue(Waiter { owner, mode, rank, is_yielding: false, since, free });
             rank
         });
         let claim = Claim { lock: wait, phase: Phase::Queued, rank, since };
         let claim = needs_claim.then(|| locks.own.lock().add(claim));
-        Self { manager, wait, since, free, claim, is_kept: false }
+        Self { manager: manager.clone(), wait, since, free, claim, is_kept: false }
     }
 
+    /// Takes all `requests` of one transaction at once: while it waits for one, it holds none. `beside` runs during the wait.
     /// `is_waited_for`: the transaction holds something, so it can be part of a cycle.
     ///
     /// # Errors
     /// What `limits` say; 40P01.
     pub async fn acquire(
-        &self,
-        core: &dyn Client,
-        limits: Limits,
+        requests: &[Self],
+        (core, limits): (&dyn Client, Limits),
         is_waited_for: bool,
+        beside: impl Future<Output = Infallible>,
     ) -> SqlResult<()> {
+        let Some(Self { manager, wait: TableWait { owner, .. }, .. }) = requests.first() else {
+            return Ok(());
+        };
         // One round trip is no wait for a lock, however short `lock_timeout` is.
         let mut attempt = tokio::select! {
             biased;
-            attempt = self.attempt() => attempt,
+            attempt = Self::attempt(requests) => attempt,
             error = core.limit_reached(limits) => return Err(error),
         };
         if attempt == Attempt::Taken {
             return Ok(());
         }
-        if is_waited_for && let Some(cycle) = self.manager.wait_list().cycle_closed_by(self.wait) {
-            return Err(self.manager.deadlock(self.wait, cycle.holder(), core));
+        if is_waited_for {
+            let waits = manager.wait_list();
+            let closes_cycle = |wait| Some((wait, waits.cycle_closed_by(wait)?));
+            if let Some((wait, cycle)) = waits.waits_of(*owner).into_iter().find_map(closes_cycle) {
+                return Err(manager.deadlock(wait, cycle.holder(), core));
+            }
         }
         let _span = telemetry::trace::span("table lock wait");
-        let _timer = self.manager.wait_seconds.start_timer();
+        let _timer = manager.wait_seconds.start_timer();
         let acquired = async {
             while attempt != Attempt::Taken {
                 match attempt {
-                    Attempt::Blocked => self.until_free().await,
+                    Attempt::Blocked => Self::until_free(requests).await,
                     Attempt::Taken | Attempt::Unanswered => sleep(POLL_INTERVAL_MAX).await,
                 }
-                attempt = self.attempt().await;
+                attempt = Self::attempt(requests).await;
             }
         };
-        let deadlocked = self.search_cycles(core);
         tokio::select! {
             biased;
             () = acquired => Ok(()),
             error = core.lock_limit_reached(limits) => Err(error),
-            error = deadlocked, if is_waited_for => Err(error),
+            error = Self::search_cycles(requests, core), if is_waited_for => Err(error),
+            never = beside => match never {},
         }
     }
 
@@ -111,7 +121,7 @@ impl<'a> Request<'a> {
     pub async fn try_acquire(&self, core: &dyn Client, limits: Limits) -> SqlResult<bool> {
         let answered = async {
             loop {
-                match self.attempt().await {
+                match Self::attempt(std::slice::from_ref(self)).await {
                     Attempt::Taken => return true,
                     Attempt::Blocked => return false,
                     Attempt::Unanswered => sleep(POLL_INTERVAL_MAX).await,
@@ -143,18 +153,45 @@ impl<'a> Request<'a> {
         self.claim
     }
 
-    async fn attempt(&self) -> Attempt {
-        let (locks, TableWait { table, owner, mode }) = (&self.manager.table_locks, self.wait);
-        if self.take_here() {
-            let Some(claim) = self.claim else { return Attempt::Taken };
-            let answers = self.manager.announce_claims().await;
-            if !answers.is_blocked(claim) {
+    /// Whether weak requests may pass it while it waits.
+    pub fn set_yielding(&self, is_yielding: bool) {
+        let TableWait { table, owner, mode } = self.wait;
+        self.manager
+            .table_locks
+            .with_table(table, |table| table.set_yielding(owner, mode, is_yielding));
+        self.announce(|claim| claim.set_yielding(is_yielding));
+    }
+
+    async fn attempt(requests: &[Self]) -> Attempt {
+        if requests.iter().all(Self::take_here) {
+            let Some(answers) = Self::ask_other_nodes(requests).await else {
+                return Attempt::Taken;
+            };
+            if !requests.iter().any(|request| request.is_blocked(&answers)) {
                 return if answers.is_incomplete { Attempt::Unanswered } else { Attempt::Taken };
             }
-            locks.with_table(table, |table| table.release(owner, mode));
         }
-        self.announce(|claim| claim.phase = Phase::Queued);
+        for request in requests {
+            let TableWait { table, owner, mode } = request.wait;
+            request.manager.table_locks.with_table(table, |table| table.release(owner, mode));
+            request.announce(|claim| claim.phase = Phase::Queued);
+        }
         Attempt::Blocked
+    }
+
+    /// `None` if they need not grant any of `requests`.
+    async fn ask_other_nodes(requests: &[Self]) -> Option<Answers> {
+        let claiming = requests.iter().find(|request| request.claim.is_some())?;
+        Some(claiming.manager.announce_claims().await)
+    }
+
+    fn is_blocked(&self, answers: &Answers) -> bool {
+        self.claim.is_some_and(|claim| answers.is_blocked(claim))
+    }
+
+    fn is_free_here(&self) -> bool {
+        let TableWait { table, owner, mode } = self.wait;
+        self.manager.table_locks.with_table(table, |table| table.is_free(owner, mode))
     }
 
     /// Takes the table on this node, if it is free. The next announcement then takes it on the others.
@@ -167,15 +204,14 @@ impl<'a> Request<'a> {
         is_taken
     }
 
-    async fn until_free(&self) {
-        let TableWait { table, owner, mode } = self.wait;
+    async fn until_free(requests: &[Self]) {
         let mut pause = POLL_INTERVAL_MIN;
         loop {
-            while !self.manager.table_locks.with_table(table, |table| table.is_free(owner, mode)) {
-                self.free.notified().await;
+            while let Some(blocked) = requests.iter().find(|request| !request.is_free_here()) {
+                blocked.free.notified().await;
             }
-            let Some(claim) = self.claim else { return };
-            if !self.manager.announce_claims().await.is_blocked(claim) {
+            let Some(answers) = Self::ask_other_nodes(requests).await else { return };
+            if !requests.iter().any(|request| request.is_blocked(&answers)) {
                 return;
             }
             sleep(pause).await;
@@ -183,21 +219,25 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns when this request is the victim of a deadlock.
-    async fn search_cycles(&self, core: &dyn Client) -> SqlError {
-        let (manager, mut pause) = (self.manager, SEARCH_INTERVAL_MIN);
+    /// Returns when the transaction is the victim of a deadlock. `requests` must not be empty.
+    async fn search_cycles(requests: &[Self], core: &dyn Client) -> SqlError {
+        let (manager, mut pause) = (&requests[0].manager, SEARCH_INTERVAL_MIN);
         loop {
             sleep(pause).await;
             pause = SEARCH_INTERVAL_MAX.min(pause * 2);
             let (waits, rows) = tokio::join!(manager.wait_list_of_all(), manager.kv.lock_waits());
             let rows = rows.inspect_err(|error| tracing::debug!(target: "sql::locks::table_request", %error, "row waits are not known"));
-            match waits.examine(self.wait, &rows.unwrap_or_default()) {
-                Finding::Nothing => {}
-                Finding::BehindItself => self.go_first(),
-                // The nodes answered at different moments. Waits that are in two lists existed together.
-                Finding::Deadlock(cycle) => {
-                    if manager.wait_list_of_all().await.has(&cycle) {
-                        return manager.deadlock(self.wait, cycle.holder(), core);
+            let (rows, blocked) =
+                (rows.unwrap_or_default(), waits.waits_of(requests[0].wait.owner));
+            for request in requests.iter().filter(|request| blocked.contains(&request.wait)) {
+                match waits.examine(request.wait, &rows) {
+                    Finding::Nothing => {}
+                    Finding::BehindItself => request.go_first(),
+                    // The nodes answered at different moments. Waits that are in two lists existed together.
+                    Finding::Deadlock(cycle) => {
+                        if manager.wait_list_of_all().await.has(&cycle) {
+                            return manager.deadlock(request.wait, cycle.holder(), core);
+                        }
                     }
                 }
             }
@@ -207,7 +247,8 @@ impl<'a> Request<'a> {
     fn go_first(&self) {
         let TableWait { table, owner, mode } = self.wait;
         let rank = front_rank(cluster_micros());
-        let waiter = Waiter { owner, mode, rank, since: self.since, free: Some(self.free.clone()) };
+        let (since, free) = (self.since, Some(self.free.clone()));
+        let waiter = Waiter { owner, mode, rank, is_yielding: false, since, free };
         self.manager.table_locks.with_table(table, |table| table.enqueue(waiter));
         self.announce(|claim| claim.rank = rank);
         self.free.notify_one();
@@ -222,7 +263,7 @@ impl<'a> Request<'a> {
     }
 }
 
-impl Drop for Request<'_> {
+impl Drop for Request {
     fn drop(&mut self) {
         let (locks, TableWait { table, owner, mode }) = (&self.manager.table_locks, self.wait);
         locks.with_table(table, |table| {

@@ -98,6 +98,7 @@ pub enum DdlPlan {
     /// REFRESH MATERIALIZED VIEW; without a query WITH NO DATA.
     Refresh {
         table: Oid,
+        concurrently: bool,
         query: Option<Box<Planned>>,
     },
     Routine(RoutineChange),
@@ -220,6 +221,7 @@ pub enum DdlPlan {
         filter: Option<expr::Expr>,
     },
     Reindex {
+        concurrently: bool,
         /// What the statement names.
         object: catalog::Securable,
         indexes: Vec<Oid>,
@@ -297,6 +299,39 @@ impl DdlPlan {
             Self::Statistics(change) => change.is_local(),
             _ => false,
         }
+    }
+
+    /// Whether statements of its kind can put off their table locks.
+    pub fn can_be_online(&self) -> bool {
+        !self.is_local()
+            && matches!(
+                self,
+                Self::AlterTable { .. }
+                    | Self::CreateIndex { .. }
+                    | Self::AttachIndex { .. }
+                    | Self::Reindex { only_checks: false, .. }
+                    | Self::Refresh { .. }
+                    | Self::CreateTable { .. }
+                    | Self::Drop { .. }
+                    | Self::AlterRelation { .. }
+                    | Self::Trigger(..)
+                    | Self::Policy(..)
+                    | Self::AlterType { .. }
+                    | Self::AlterSequence { .. }
+                    | Self::CreateSequence { .. }
+                    | Self::Comment { .. }
+                    | Self::Statistics(_)
+                    | Self::Skip { .. }
+            )
+    }
+
+    /// Whether it says CONCURRENTLY, and so is online whatever the session's settings say.
+    pub fn asks_to_be_online(&self) -> bool {
+        self.is_concurrent()
+            || matches!(
+                self,
+                Self::Reindex { concurrently: true, .. } | Self::Refresh { concurrently: true, .. }
+            )
     }
 
     /// Whether it is CREATE INDEX CONCURRENTLY or DROP INDEX CONCURRENTLY.

@@ -7,7 +7,7 @@ use catalog::builtin::BOOTSTRAP_ROLE;
 use catalog::{Oid, bootstrap};
 use datum::Datum;
 use datum::keywords::quote_identifier;
-use executor::ddl::role::verifier;
+use ddl::role::verifier;
 use executor::statement::Outcome;
 use futures::future::BoxFuture;
 use sql_base::Row;

@@ -6,7 +6,7 @@ use crate::session_core::{FiringEvent, SessionCore};
 use crate::state::Session;
 use catalog::Catalog;
 use catalog::event_trigger::DdlEvent;
-use executor::ddl::events::{DdlReport, event_tag};
+use ddl::events::{DdlReport, event_tag};
 use sql_base::Row;
 use sql_error::SqlResult;
 use std::sync::Arc;
@@ -27,19 +27,16 @@ pub(crate) async fn run_command(
     }
     let mut report = DdlReport::default();
     let done = Box::pin(schema_locks::run_ddl(session, begun, source, Some(&mut report))).await?;
-    // A schema change in a trigger would forget it.
-    let index_job = session.index_job.take();
     if !report.dropped.is_empty() {
         Box::pin(fire(session, DdlEvent::Drop, tag, report.dropped)).await?;
     }
     Box::pin(fire(session, DdlEvent::CommandEnd, tag, report.commands)).await?;
-    session.index_job = index_job;
     Ok(done)
 }
 
 fn may_fire(session: &Session, catalog: &Catalog) -> bool {
     !catalog.event_triggers_of(session.database.oid).is_empty()
-        && session.effective.identity.internal.is_none()
+        && (session.effective.identity.internal.is_none() || session.job.is_some())
         && session.core.settings.lock().show("event_triggers").is_ok_and(|own| own == "on")
 }
 

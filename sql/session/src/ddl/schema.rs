@@ -1,6 +1,6 @@
-//! The session's part in a schema change whose locks are held (`schema_locks.rs`). `executor::ddl` does the work.
+//! The session's part in a schema change whose locks are held (`schema_locks.rs`). `ddl` does the work.
 
-use super::online_index;
+use super::online;
 use super::schema_locks::{self, BegunDdl, LockedChange, Source};
 use crate::planning::describe;
 use crate::prepared::Prepared;
@@ -15,9 +15,10 @@ use crate::state::transaction::Block;
 use crate::transaction::begin::snapshot_schema;
 use catalog::{Catalog, TableDescriptor, difference};
 use datum::Datum;
-use executor::ddl::events::{DdlReport, event_tag};
-use executor::ddl::{self, SchemaChange};
+use ddl::SchemaChange;
+use ddl::events::{DdlReport, event_tag};
 use executor::execution::ExecContext;
+use executor::fill::fill_table;
 use executor::statement::Outcome;
 use executor::stream::RowStream;
 use executor::write::fire_truncate;
@@ -49,7 +50,7 @@ pub(super) fn refuse_unless_allowed(session: &Session, begun: &BegunDdl) -> SqlR
 pub(super) async fn execute(
     session: &mut Session,
     begun: &BegunDdl,
-    LockedChange { change, named, keys }: LockedChange,
+    LockedChange { change, named, keys, is_online }: LockedChange,
     mut report: Option<&mut DdlReport>,
 ) -> SqlResult<Outcome> {
     let (plan, planned, ctx) = (begun.statement()?, &begun.plan.planned, &begun.ctx);
@@ -64,18 +65,15 @@ pub(super) async fn execute(
         report.add(plan, tag, &change, ctx)?;
     }
     let updated_rows = change.updated_rows();
-    let (created_routine, job_index) = (change.created_routine(), change.job_index());
+    let created_routine = change.created_routine();
     let stale_indexes = ddl::stale_indexes(&changed, ctx)?;
-    let work = carry_out(session, change, &truncated, ctx).await?;
+    let work = carry_out(session, change, &truncated, is_online, ctx).await?;
     executor::change_log::log_schema_change(plan, &changed, ctx)?;
     ctx.warn_of_ignored(planned);
     session.txn.at_commit.append(work);
     let shared = session.note_change(&ctx.catalog, &changed);
     if let Some(base) = begun.base.as_ref().filter(|_| !keys.is_empty()) {
         session.txn.catalog = Some(OwnCatalog::new(base.with_change(shared, &keys)));
-    }
-    if let Some(index) = job_index {
-        Box::pin(online_index::start_index_job(session, plan, index, &changed, ctx)).await?;
     }
     if !truncated.is_empty() {
         let ctx = Arc::new(ctx.with_catalog(changed.clone(), &[]));
@@ -108,8 +106,7 @@ pub(super) async fn execute(
             }
             match filled {
                 Some((oid, catalog)) => {
-                    let rows =
-                        session.lending(ddl::fill_table(oid, &query.plan, catalog, &ctx)).await?;
+                    let rows = session.lending(fill_table(oid, &query.plan, catalog, &ctx)).await?;
                     format!("SELECT {rows}")
                 }
                 None if is_view => "CREATE MATERIALIZED VIEW".to_owned(),
@@ -126,7 +123,7 @@ pub(super) async fn execute(
             planned.tag.0.to_owned()
         }
         DdlPlan::InvalidateConstraints { .. } => format!("UPDATE {updated_rows}"),
-        DdlPlan::Refresh { table, query: Some(_) } => {
+        DdlPlan::Refresh { table, query: Some(_), .. } => {
             refresh_as_owner(session, *table, &changed, ctx).await?;
             planned.tag.0.to_owned()
         }
@@ -243,6 +240,7 @@ async fn carry_out(
     session: &mut Session,
     change: SchemaChange,
     truncated: &[Truncated],
+    is_online: bool,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<ddl::AtCommit> {
     fn is_same<T>(old: Option<Arc<T>>, new: Option<&Arc<T>>) -> bool {
@@ -250,11 +248,16 @@ async fn carry_out(
     }
     let (shared, temporary) =
         (session.txn.catalog.clone(), session.txn.temporary.clone().flatten());
-    let work = async {
-        fire_all(truncated, TriggerTiming::Before, ctx).await?;
-        change.carry_out(ctx).await
+    let work = if is_online {
+        Box::pin(online::carry_out(session, change, ctx)).await?
+    } else {
+        let work = async {
+            fire_all(truncated, TriggerTiming::Before, ctx).await?;
+            let _reporting = change.has_work().then(|| ctx.host.progress().begin(None));
+            change.carry_out(None, ctx).await
+        };
+        session.lending(work).await?
     };
-    let work = session.lending(work).await?;
     if is_same(shared, session.txn.catalog.as_ref())
         && is_same(temporary, session.txn.temporary.iter().flatten().next())
     {
@@ -350,7 +353,7 @@ async fn refresh_as_owner(
         return Err(SqlError::internal("REFRESH has no query"));
     };
     let ctx = ctx.maintaining(table);
-    session.lending(ddl::fill_table(table, &query.plan, changed, &ctx)).await.map(drop)
+    session.lending(fill_table(table, &query.plan, changed, &ctx)).await.map(drop)
 }
 
 /// The event has the statement without its literals, so it never shows a password.
@@ -383,7 +386,8 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
             format!("{what} cannot be executed from a function"),
         ));
     }
-    if session.txn.block == Block::None {
+    // A job repeats the statement in a block, so that it can check the result before COMMIT.
+    if session.txn.block == Block::None || session.job.is_some() {
         return Ok(());
     }
     Err(SqlError::new(

@@ -11,7 +11,8 @@
 
 mod job;
 
-use super::{online_index, schema};
+use super::online::{self, TableLock};
+use super::{change_job, schema};
 use crate::planning;
 use crate::prepared::tables::mode_of_reading;
 use crate::prepared::{Prepared, VersionedPlan};
@@ -19,13 +20,12 @@ use crate::server::{Server, catalog_commit};
 use crate::state::Session;
 use crate::state::transaction::{Block, Transaction};
 use crate::transaction::begin::{self, snapshot_schema};
-use crate::transaction::{commit_check, lock_table, two_phase};
+use crate::transaction::{commit_check, lock_table, settle, two_phase};
 use catalog::{Catalog, difference};
 use core_domain::time::cluster_micros;
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
-use executor::ddl;
-use executor::ddl::SchemaChange;
+use ddl::SchemaChange;
 use executor::execution::ExecContext;
 use locks::changed_despite_lock;
 use plan::{DdlPlan, Plan};
@@ -57,6 +57,8 @@ pub(crate) struct LockedChange {
     pub named: Vec<(u32, TableLockMode)>,
     /// Empty if no record of the shared catalog changes.
     pub keys: SchemaLocks,
+    /// Some of its table locks are put off.
+    pub is_online: bool,
 }
 
 /// What a statement has done before it was planned again.
@@ -170,10 +172,12 @@ pub(super) async fn run_ddl(
     report: Option<&mut ddl::events::DdlReport>,
 ) -> SqlResult<executor::statement::Outcome> {
     let mut earlier = EarlierRounds::default();
-    session.index_job = None;
     loop {
         schema::refuse_unless_allowed(session, &begun)?;
         if let Some(locked) = Box::pin(lock_change(session, &begun, &mut earlier)).await? {
+            if locked.is_online {
+                Box::pin(prepare_online(session, &begun, source, &locked)).await?;
+            }
             let indexed = locked.change.indexed_tables();
             return match Box::pin(schema::execute(session, &begun, locked, report)).await {
                 Err(error) if error.sqlstate.starts_with("23") => {
@@ -184,6 +188,23 @@ pub(super) async fn run_ddl(
             };
         }
         begun = Box::pin(plan_ddl(session, source, &begun.ctx.params)).await?;
+    }
+}
+
+/// Checks for disk space, and starts the job of a statement that is a transaction of its own.
+async fn prepare_online(
+    session: &mut Session,
+    begun: &BegunDdl,
+    source: Source<'_>,
+    locked: &LockedChange,
+) -> SqlResult<()> {
+    session.server.require_room(locked.change.disk_needs(&begun.ctx)).await?;
+    match source.prepared.filter(|_| online::is_alone(session)) {
+        Some(prepared) => {
+            change_job::start(session, (begun.statement()?, prepared), &locked.named, &begun.ctx)
+                .await
+        }
+        None => Ok(()),
     }
 }
 
@@ -215,28 +236,38 @@ async fn lock_change(
 ) -> SqlResult<Option<LockedChange>> {
     let (statement, ctx) = (begun.statement()?, &begun.ctx);
     let tables_held = session.txn.tables_held();
-    let online = online_index::online_table(&session.core, statement, ctx)?;
-    let named = match online {
-        Some(table) => vec![(table, TableLockMode::ShareUpdateExclusive)],
-        None => ddl::tables_of(statement, &ctx.catalog),
-    };
-    lock_table::hold_strongly(session, &named, ctx).await?;
+    let named = ddl::tables_of(statement, &ctx.catalog);
     let ids = match statement.is_local() && !matches!(statement, DdlPlan::Drop { .. }) {
         true => Some(session.server.temporary_ids().await?),
         false => None,
     };
-    let work_out = |first_oid| match online {
-        Some(_) => SchemaChange::first_step(statement, first_oid, ctx),
-        None => SchemaChange::new(statement, ids.clone(), first_oid, ctx),
-    };
+    let work_out = |first_oid| SchemaChange::new(statement, ids.clone(), first_oid, ctx);
     let Some(base) = &begun.base else {
-        let change = work_out(ctx.catalog.next_oid())?;
-        return Ok(Some(LockedChange { change, named, keys: SchemaLocks::default() }));
+        hold_directly(session, statement, &named, ctx).await?;
+        let (change, keys) = (work_out(ctx.catalog.next_oid())?, SchemaLocks::default());
+        return Ok(Some(LockedChange { change, named, keys, is_online: false }));
     };
+    let expected_oid = session.server.expected_oid(base.committed());
+    // The choice of locks depends on the change. Its errors count only once the named tables are locked.
+    let early = (statement.can_be_online() && online::is_polite(session, statement))
+        .then(|| work_out(expected_oid));
+    let worked_out = early.as_ref().and_then(|early| early.as_ref().ok());
+    let reached = worked_out.map(|change| change.tables_reached(&named, &ctx.catalog));
+    let locks = [&named[..], reached.as_deref().unwrap_or_default()].concat();
+    let later =
+        online::locks_to_defer(session, (statement, worked_out), &locks, base.committed(), ctx)
+            .await;
+    match &later {
+        Some(later) => online::defer(session, &locks, later, ctx).await?,
+        None => hold_directly(session, statement, &locks, ctx).await?,
+    }
     if !hold_sources(session, begun).await? {
         return Ok(None);
     }
-    let first_oid = session.server.expected_oid(base.committed());
+    let first_oid = match early {
+        Some(_) => expected_oid,
+        None => session.server.expected_oid(base.committed()),
+    };
     session
         .server
         .services
@@ -247,7 +278,7 @@ async fn lock_change(
     let to_terminate =
         schema::await_sessions_of_dropped(&session.server, &session.core, statement, ctx).await?;
     two_phase::refuse_drop_of_database(&*session.server.kv, statement, ctx).await?;
-    let mut change = match work_out(first_oid) {
+    let mut change = match early.unwrap_or_else(|| work_out(first_oid)) {
         Ok(change) => change,
         Err(error) => {
             let is_refused_drop = error.sqlstate == sqlstate::DEPENDENT_OBJECTS_STILL_EXIST
@@ -265,9 +296,12 @@ async fn lock_change(
         }
     };
     schema::terminate_all(&session.server, &session.core, to_terminate).await;
-    if online.is_none() {
-        lock_table::hold_strongly(session, &change.tables_reached(&named, &ctx.catalog), ctx)
+    if reached.is_none() {
+        hold_directly(session, statement, &change.tables_reached(&named, &ctx.catalog), ctx)
             .await?;
+    }
+    if change.restarts_sequences() {
+        settle::settle_early(session, "This statement restarts a sequence.").await?;
     }
     let keys = change.key_locks(base.catalog(), first_oid);
     let mut is_new = session.txn.tables_held() > tables_held;
@@ -294,7 +328,22 @@ async fn lock_change(
         };
         change.copy_as_of(at);
     }
-    Ok(Some(LockedChange { change, named, keys }))
+    // A source of the statement may have made the transaction settle, in which case it was planned again.
+    let is_online = later.is_some();
+    if let Some(later) = later {
+        online::note_deferred(session, later, base.committed(), ctx);
+    }
+    Ok(Some(LockedChange { change, named, keys, is_online }))
+}
+
+async fn hold_directly(
+    session: &mut Session,
+    statement: &DdlPlan,
+    locks: &[TableLock],
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    settle::settle_for(session, &Vec::from_iter(locks.iter().map(|(table, _)| *table))).await?;
+    lock_table::hold_strongly(session, locks, online::is_polite(session, statement), ctx).await
 }
 
 /// Takes the weak locks on the tables that the statement reads. False if one is new, and so later than the snapshot.
@@ -303,7 +352,10 @@ async fn hold_sources(session: &mut Session, begun: &BegunDdl) -> SqlResult<bool
     let statement = begun.statement()?;
     let mode = statement.query().map_or(TableLockMode::AccessShare, |it| mode_of_reading(&it.plan));
     let read = plan.read_tables.iter().map(|table| (*table, mode));
-    let others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
+    let mut others = ddl::sources_of(statement, &plan.planned, &ctx.catalog);
+    // Their definitions cannot change, and a validation follows their writers.
+    others.retain(|(table, _)| !session.txn.is_unsettled(*table));
+    settle::settle_for(session, &plan.held_tables()).await?;
     if !plan.exclusive_tables.is_empty() {
         lock_table::hold_read_mostly(session, plan, &*ctx.txn).await?;
     }

@@ -123,6 +123,10 @@ impl TransactionHost for Facts {
         &self.core.uncommitted
     }
 
+    fn progress(&self) -> &executor::progress::Progress {
+        &self.core.progress
+    }
+
     fn current_rows(&self) -> &CurrentRows {
         &self.core.current_rows
     }

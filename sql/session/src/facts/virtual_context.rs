@@ -34,8 +34,15 @@ impl Facts {
         sought: Option<Sought>,
     ) -> SqlResult<VirtualContext> {
         let locks = match table.name {
-            "pg_locks" | "pg_stat_activity" | "pg_stat_database" | "pg_stat_gssapi"
-            | "pg_stat_ssl" => Some(self.seen.locks.get(&self.server, &self.core).await?),
+            "pg_locks"
+            | "pg_stat_activity"
+            | "pg_stat_database"
+            | "pg_stat_gssapi"
+            | "pg_stat_ssl"
+            | "pg_stat_progress_create_index"
+            | "pg_stat_progress_cluster" => {
+                Some(self.seen.locks.get(&self.server, &self.core).await?)
+            }
             _ => None,
         };
         if table.name == "pg_locks" && locks.is_some_and(|locks| !locks.knows_prepared()) {
@@ -116,6 +123,12 @@ impl Facts {
             "pg_stat_ssl" => self.heard(self.server.tls_of_all().await),
             _ => HashMap::new(),
         };
+        let changes = match table.name {
+            "pg_stat_progress_create_index" | "pg_stat_progress_cluster" => {
+                self.heard(self.server.changes_of_all().await)
+            }
+            _ => HashMap::new(),
+        };
         let function_usage = match table.name {
             "pg_stat_user_functions" => self.heard(self.server.function_usage_of_all().await),
             _ => HashMap::new(),
@@ -160,6 +173,7 @@ impl Facts {
             usage,
             statements,
             tls,
+            changes,
             function_usage,
             last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },
             started: self.server.started_at,

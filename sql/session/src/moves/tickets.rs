@@ -11,7 +11,7 @@ use crate::session_core::seals::{Purpose, Sealed, Seals, cannot_move};
 use crate::state::Session;
 use catalog::{Catalog, Oid};
 use core_domain::time::cluster_micros;
-use executor::ddl::role::mac;
+use ddl::role::mac;
 use login::Transport;
 use serde::{Deserialize, Serialize};
 use sql_error::{SqlResult, sqlstate};
@@ -66,10 +66,11 @@ impl Server {
     ) -> SqlResult<Reopened> {
         let opened = Seals::new(&self.config.token_key, 0).open(Purpose::Ticket, ticket);
         // An address of the proxy may lead to another cluster by now. The proxy then tries its other nodes.
-        let Ticket { login, lineage, issuer, expires_at, basis } = opened.map_err(|mut error| {
-            error.sqlstate = sqlstate::SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION.into();
-            error
-        })?;
+        let Ticket { login, lineage, issuer, expires_at, basis } =
+            opened.map_err(|mut error| {
+                error.sqlstate = sqlstate::SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION.into();
+                error
+            })?;
         if expires_at < cluster_micros() {
             return Err(cannot_move("Its ticket has expired."));
         }

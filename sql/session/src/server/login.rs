@@ -8,7 +8,7 @@ use crate::session_core::ConnectParams;
 use catalog::{Catalog, DatabaseDescriptor, Oid, Privileges, RoleDescriptor, Securable};
 use core_domain::blocking::spawn_blocking;
 use core_domain::time::cluster_micros;
-use executor::ddl::role::{is_password_of, mac, verifier};
+use ddl::role::{is_password_of, mac, verifier};
 use parking_lot::Mutex;
 use settings::Actor;
 use settings::system::SystemSettings;

@@ -9,6 +9,7 @@
 //! catalog_commit.rs     commits a change of the catalog
 //! catalog_copy.rs       the catalog for a node that starts while it is cut off
 //! change_times.rs       when each catalog object last changed
+//! changes.rs            the progress of schema changes, and disk space for them
 //! cluster_settings.rs   what ALTER SYSTEM stores
 //! column_upkeep.rs      sizes the column cache, and runs its background task
 //! guarantees.rs         statement counts by guarantee
@@ -45,6 +46,7 @@ pub mod catalog_cache;
 pub mod catalog_commit;
 pub(crate) mod catalog_copy;
 mod change_times;
+mod changes;
 pub mod cluster_settings;
 mod column_upkeep;
 pub(crate) mod custody;
@@ -195,6 +197,11 @@ pub trait ClusterView: Send + Sync {
     /// For each of `spans` and each replica here that overlaps it: the span's OID, the range, and its bytes in files and in memory.
     fn stored_bytes(&self, _spans: &[(u32, core_domain::Span)]) -> Vec<(u32, u64, u64)> {
         Vec::new()
+    }
+
+    /// Whether this node's disk takes so many more bytes of rows.
+    fn has_room(&self, _bytes: u64) -> bool {
+        true
     }
 
     /// Tells which messages and records all nodes understand.

@@ -9,7 +9,8 @@
 //! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
 //! the dashboard               Sample, Provisional, StoredBytes ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
-//! an index job                OpenTransactions ─▶ all, at once
+//! a new slot                  OpenInDatabase ─▶ all, at once
+//! a schema change             RoomForCopies, and for its progress Changes ─▶ all, at once
 //! strong table locks          TableLocks ─▶ all, at once  see sql/locks/src/table/peers.rs
 //! a session that moves        Claim ─▶ its last node      see custody.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
@@ -77,7 +78,7 @@ pub enum Question {
     /// Answered by the number of statements since the node's start.
     StatementCount,
     TableLocks(LockQuestion),
-    /// Answered by `OpenTransactions` of `online_index/older_writers.rs`.
+    /// For the index jobs of nodes of format 8. Answered by `OpenTransactions` of `open_transactions.rs`.
     OpenTransactions {
         table: Oid,
     },
@@ -97,6 +98,11 @@ pub enum Question {
         session: SessionAddress,
         by: SessionAddress,
     },
+    /// Answered by the [`ChangeProgress`](system_tables::ChangeProgress) of each session that has one, by process id. Needs cluster version 9.
+    Changes,
+    /// Each span with a limit. Answered by the node's id and the bytes that it holds of them, if it has no room for as many
+    /// more. Needs cluster version 9.
+    RoomForCopies(Vec<(Span, u64)>),
 }
 
 /// The nodes that did not answer, and why.
@@ -255,6 +261,8 @@ impl Server {
             Question::OpenTransactions { table } => encode(&self.open_transactions(table)),
             Question::TableLocks(question) => self.locks.answer(&question),
             Question::Claim { session, by } => encode(&self.answer_claim(session, by)),
+            Question::Changes => encode(&self.changes()),
+            Question::RoomForCopies(spans) => encode(&self.lack_of_room(&spans)),
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),

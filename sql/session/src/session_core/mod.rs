@@ -15,6 +15,7 @@ use core_domain::time::cluster_micros;
 use core_domain::{CausalToken, Timestamp};
 use executor::current_rows::CurrentRows;
 use executor::deferred::Deferred;
+use executor::progress::Progress;
 use executor::statistics::uncommitted::Uncommitted;
 use locks::advisory::Advisory;
 use parking_lot::Mutex;
@@ -98,6 +99,7 @@ pub struct SessionCore {
     /// What the running transaction contributes to statistics.
     pub(crate) uncommitted: Mutex<Uncommitted>,
     pub(crate) current_rows: CurrentRows,
+    pub(crate) progress: Progress,
     pub(crate) mailbox: Mailbox,
     /// What `shanghai.last_trace` shows.
     pub(crate) last_trace: Mutex<Option<Arc<Trace>>>,
@@ -190,6 +192,7 @@ impl SessionCore {
             temporary_slots: Mutex::default(),
             notices_kept: Kept::new(),
             current_rows: CurrentRows::default(),
+            progress: Progress::default(),
             lent: Mutex::default(),
             trigger_depth: AtomicU32::new(0),
             firing_event: Mutex::default(),

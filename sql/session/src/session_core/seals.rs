@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use core_domain::TokenKey;
-use executor::ddl::role::mac;
+use ddl::role::mac;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sql_base::peer_messages::{decode, encode};

@@ -3,6 +3,7 @@
 //! ```text
 //! calls.rs        `Routines`: the calls that the session is in
 //! causality.rs    `Causality`: what the session has seen
+//! deferred_locks.rs  the table locks that online schema changes have put off
 //! exported.rs     what a session behind a proxy reports of its state
 //! found.rs        the rows of a cursor
 //! meter.rs        `Meter`: counters, and the last receipt
@@ -17,6 +18,7 @@
 
 pub(crate) mod calls;
 mod causality;
+pub(crate) mod deferred_locks;
 pub(crate) mod exported;
 pub(crate) mod found;
 pub(crate) mod meter;
@@ -90,8 +92,10 @@ pub struct Session {
     /// The statement that runs locks rows, and so many are fetched at first.
     pub(crate) first_part: Option<usize>,
     pub(crate) bets: Bets,
-    /// The job that the running statement creates if it commits.
-    pub(crate) index_job: Option<u64>,
+    /// The job whose schema change is the running statement.
+    pub job: Option<Arc<jobs::Run<Server>>>,
+    /// If the session has created that job itself.
+    pub(crate) attachment: Option<jobs::Attachment<Server>>,
     pub(crate) routines: Routines,
     /// It applies a subscription.
     pub is_subscriber: bool,
@@ -135,7 +139,8 @@ impl Session {
             tells_columns: false,
             first_part: None,
             bets: Bets::default(),
-            index_job: None,
+            job: None,
+            attachment: None,
             is_subscriber: false,
             exported_snapshot: None,
             routines: Routines::default(),
@@ -346,7 +351,7 @@ impl Session {
             }
             // They know it, too.
             self.portals.cursors.retain(|_, cursor| cursor.is_held());
-            self.txn.guards = None;
+            (self.txn.guards, self.txn.deferred_locks) = (None, None);
         }
         if self.txn.block != Block::None {
             self.txn.failed = true;

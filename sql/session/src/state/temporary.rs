@@ -106,7 +106,7 @@ impl Session {
                 }
             }
             // A definition that another session's rename has broken reports its error when it is used.
-            drop(executor::ddl::respell(&mut change, &merged.1, self.database.oid, true));
+            drop(ddl::respell(&mut change, &merged.1, self.database.oid, true));
             *merged = (shared, change.finish().catalog);
         }
         Ok(merged.1.clone())

@@ -10,6 +10,7 @@
 //! In `None` every statement is its own transaction and may be executed again from its start when
 //! it loses a race. The key-value transaction is begun by the first statement that needs one.
 
+use super::deferred_locks::DeferredLocks;
 use super::own_catalog::OwnCatalog;
 use super::temporary::TemporaryObjects;
 use crate::prepared::VersionedPlan;
@@ -24,7 +25,7 @@ use core_domain::{
     SavepointId, SavepointKind, Timestamp, TxnId, TxnOptions,
 };
 use datum::TypeContext;
-use executor::ddl::AtCommit;
+use ddl::AtCommit;
 use executor::displaced::Displaced;
 use executor::large_objects::Descriptors;
 use executor::suspended::{Suspended, SuspendedQueries};
@@ -88,6 +89,7 @@ pub struct Transaction {
     pub(crate) temporary: Option<Option<Arc<TemporaryObjects>>>,
     pub at_commit: AtCommit,
     pub(crate) guards: Option<TableGuards>,
+    pub(crate) deferred_locks: Option<Arc<DeferredLocks>>,
     /// The value of `TableLocks::changes` when `kv` began.
     pub(crate) table_changes: u64,
     /// By LOCK TABLE: its first query cannot begin anew without giving them back.
@@ -126,6 +128,7 @@ pub struct Savepoint {
     pub(crate) settings_mark: usize,
     /// Of the tables held.
     pub(crate) guards_mark: usize,
+    pub(crate) deferred_locks: Option<Arc<DeferredLocks>>,
     pub(crate) advisory_mark: usize,
     /// Of notifications and channels.
     pub(crate) pending_mark: usize,
@@ -175,6 +178,7 @@ impl Transaction {
 
     /// Returns when the tables are free on all nodes.
     pub(crate) async fn release_tables(&mut self) {
+        self.deferred_locks = None;
         if let Some(guards) = self.guards.take() {
             guards.release().await;
         }

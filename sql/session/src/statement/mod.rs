@@ -36,7 +36,7 @@ mod unavailable;
 use crate::commands::jobs::job_command;
 use crate::commands::{command, cursor, portal, ranges};
 use crate::ddl::schema_locks::{self, Source};
-use crate::ddl::{event_triggers, online_index, schema};
+use crate::ddl::{change_job, event_triggers, explain, schema};
 use crate::planning::{self, describe};
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
@@ -47,7 +47,9 @@ use crate::state::Session;
 use crate::state::meter::Receipt;
 use crate::state::open_stream::{SharedState, SharedStream};
 use crate::state::transaction::{Block, failed_block};
-use crate::transaction::{control, lock_table, lost_race, notifications, recent, suspended};
+use crate::transaction::{
+    control, lock_table, lost_race, notifications, recent, settle, suspended,
+};
 use crate::{conflict_details, routines};
 use async_trait::async_trait;
 use catalog::Privileges;
@@ -174,6 +176,9 @@ impl Session {
             Box::pin(portal::start_queries_before(self, plan)).await?;
         }
         suspended::read_before_writes(self, plan).await?;
+        if self.txn.deferred_locks.is_some() {
+            Box::pin(settle::settle_for_routines(self, &plan.planned.plan)).await?;
+        }
         if self.exported.is_some() && acts_beside_commit(&plan.planned.plan) {
             self.core.permit_effect().await?;
         }
@@ -209,8 +214,8 @@ impl Session {
             Plan::Job(job) => {
                 Box::pin(job_command(self, job, plan.planned.tag, columns.as_ref())).await
             }
-            Plan::Ddl(ddl) if ddl.is_concurrent() => {
-                Box::pin(online_index::change_index_online(self, plan, prepared, params)).await
+            Plan::Ddl(_) if !self.routines.is_nested() => {
+                Box::pin(change_job::run_change(self, plan, prepared, params)).await
             }
             Plan::Copy(copy) if matches!(copy.direction, CopyDirection::From(_)) => {
                 Box::pin(copying::begin_copy_in(self, plan, prepared)).await
@@ -275,6 +280,8 @@ impl Session {
                 }
                 error = limits => Err(error),
             }
+        } else if explain::explained(&plan.planned.plan).is_some() {
+            Box::pin(explain::explain_change(self, &plan, &ctx, prepared)).await
         } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
             Box::pin(routines::run_procedural(self, &plan.planned, columns, &ctx)).await
         } else if plan.calls_routines && !self.routines.is_nested() {
@@ -505,8 +512,7 @@ async fn execute_noted(
 fn acts_beside_commit(plan: &Plan) -> bool {
     match plan {
         Plan::Ddl(ddl) => {
-            ddl.is_concurrent()
-                || matches!(**ddl, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. })
+            matches!(**ddl, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. })
         }
         Plan::Job(_) | Plan::Ranges(_) => true,
         Plan::Utility(utility) => matches!(utility, UtilityPlan::Vacuum { .. }),

@@ -12,7 +12,7 @@
 
 pub(crate) mod snapshot_schema;
 
-use super::{commit_check, lock_table, lost_race, past, provisional, recent, suspended};
+use super::{commit_check, lock_table, lost_race, past, provisional, recent, settle, suspended};
 use crate::facts::{CatalogScope, Facts};
 use crate::planning;
 use crate::prepared::tables::mode_of_reading;
@@ -189,6 +189,9 @@ async fn hold_tables(
     let mut plan = plan.clone();
     loop {
         let kv = open_transaction(session, &plan).await?;
+        if session.txn.deferred_locks.is_some() {
+            Box::pin(settle::settle_for(session, &plan.held_tables())).await?;
+        }
         if !plan.exclusive_tables.is_empty() {
             Box::pin(lock_table::hold_read_mostly(session, &plan, &*kv)).await?;
         }
@@ -479,6 +482,11 @@ fn exec_context(
 impl VersionedPlan {
     fn tables(&self) -> impl Iterator<Item = &u32> {
         self.read_tables.iter().chain(self.shared_tables.iter().map(|(table, _)| table))
+    }
+
+    /// All that it locks, in whatever mode.
+    pub(crate) fn held_tables(&self) -> Vec<u32> {
+        self.tables().chain(&self.exclusive_tables).copied().collect()
     }
 
     /// Whether one of its tables takes provisional writes, which leaders do not have yet.

@@ -17,7 +17,7 @@
 //! ```
 
 use super::begin::snapshot_schema;
-use super::{lock_table, sequence_checks, used_definitions};
+use super::{lock_table, sequence_checks, settle, used_definitions};
 use crate::prepared::VersionedPlan;
 use crate::state::Session;
 use crate::state::transaction::Transaction;
@@ -125,16 +125,23 @@ pub(super) async fn rely_after_waiting(
 
 /// What may wait or fail before the commit. Returns the catalog that the commit will store, if the schema changes.
 pub(super) async fn prepare_commit(session: &mut Session) -> SqlResult<Option<Arc<Catalog>>> {
+    if session.txn.deferred_locks.is_some() {
+        Box::pin(settle::settle(session)).await?;
+    }
     if session.txn.has_locked_tables {
         Box::pin(lock_table::confirm_table_locks(&session.txn, &session.server)).await?;
     }
     if session.core.advisory.is_in_use() {
         Box::pin(session.core.advisory.prove()).await?;
     }
-    match session.txn.catalog.is_some() {
-        true => Box::pin(session.write_catalog()).await,
-        false => Ok(None),
+    if session.txn.catalog.is_none() {
+        return Ok(None);
     }
+    let catalog = Box::pin(session.write_catalog()).await?;
+    if let Some((job, kv)) = session.job.as_ref().zip(session.txn.kv.as_deref()) {
+        Box::pin(job.commit_with(kv)).await?;
+    }
+    Ok(catalog)
 }
 
 /// The last step before the commit, when everything is written.

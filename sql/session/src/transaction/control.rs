@@ -11,7 +11,7 @@ use crate::state::transaction::{
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvError, SavepointKind, Timestamp, TxnId, TxnSettings, record};
-use executor::ddl::AtCommit;
+use ddl::AtCommit;
 use executor::deferred::Deferred;
 use executor::statement::Outcome;
 use executor::statistics::uncommitted::Uncommitted;
@@ -114,6 +114,7 @@ impl Session {
             kv: self.txn.kv.as_ref().map(|kv| kv.savepoint(SavepointKind::Writes)),
             settings_mark: self.core.settings.lock().mark(),
             guards_mark: self.txn.guards.as_ref().map_or(0, TableGuards::mark),
+            deferred_locks: self.txn.deferred_locks.clone(),
             advisory_mark: self.core.advisory.mark(),
             pending_mark: self.core.pending.lock().mark(),
             cursors_mark: self.txn.cursors,
@@ -144,6 +145,7 @@ impl Session {
         self.core.uncommitted.lock().analyses.truncate(savepoint.analyses_mark);
         self.txn.read_only = savepoint.read_only;
         self.core.settings.lock().rollback_to(savepoint.settings_mark);
+        self.txn.set_deferred_locks(savepoint.deferred_locks.clone());
         self.txn.failed = false;
         self.txn.stream_failed.store(false, Ordering::Release);
         self.renew_effective();

@@ -4,7 +4,7 @@
 //! A transaction that reads the past can write no such record. After its
 //! LOCK TABLE, the commit asks the other nodes whether they have upheld the lock, and scans the table for other writes.
 
-use super::{begin, commit_check};
+use super::{begin, commit_check, settle};
 use crate::planning;
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
@@ -20,6 +20,7 @@ use executor::execution::ExecContext;
 use executor::statement::Outcome;
 use locks::{Requester, prepared};
 use plan::{Plan, UtilityPlan};
+use sql_base::limits::Limits;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
@@ -77,6 +78,7 @@ async fn lock_tables(
         SqlError::new("55P03", format!("could not obtain lock on relation \"{name}\""))
     };
     session.txn.go_by(&session.core, kv.id());
+    Box::pin(settle::settle_for(session, tables)).await?;
     for table in tables {
         let guards = session.txn.guards(&server, kv.id().0);
         if !nowait {
@@ -110,13 +112,14 @@ async fn lock_tables(
 }
 
 /// Takes the locks of a schema change. From then on, no transaction with a conflicting lock commits, on any node. Each
-/// call costs a cluster one consensus round.
+/// call costs a cluster one consensus round. `is_polite`: other transactions pass it while it waits for a long one.
 ///
 /// # Errors
 /// What ends a lock wait.
 pub(crate) async fn hold_strongly(
     session: &mut Session,
     locks: &[(u32, TableLockMode)],
+    is_polite: bool,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
     let locks: Vec<_> = locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).collect();
@@ -124,21 +127,39 @@ pub(crate) async fn hold_strongly(
         return Ok(());
     }
     let is_alone = ctx.txn.is_alone().await?;
-    if session.server.locks.has_peers() {
-        session.txn.guards(&session.server, ctx.txn.id().0).hold_free(&locks).await;
-    }
-    for &(table, mode) in &locks {
-        let guards = session.txn.guards(&session.server, ctx.txn.id().0);
-        guards.hold(table, mode, &*session.core, ctx.limits).await?;
-    }
-    if !is_alone {
-        record_locks(session, &*ctx.txn, true).await?;
+    let (core, server) = (session.core.clone(), session.server.clone());
+    let guards = session.txn.guards(&server, ctx.txn.id().0);
+    if is_polite {
+        let acquired = guards.wanted(&locks, &*core).acquire(&*core, ctx.limits, None).await?;
+        guards.keep_all(acquired);
     } else {
-        // Recording does this too.
-        let kv = &*session.server.kv;
-        Box::pin(prepared::outwait(kv, &locks, &*session.core, ctx.limits, true)).await?;
+        if server.locks.has_peers() {
+            guards.hold_free(&locks).await;
+        }
+        for &(table, mode) in &locks {
+            guards.hold(table, mode, &*core, ctx.limits).await?;
+        }
     }
-    Ok(())
+    enforce(session, &locks, is_alone, &*ctx.txn, ctx.limits).await
+}
+
+/// The transaction has just acquired the strong `locks`. `is_alone`: no other node has ever joined.
+///
+/// # Errors
+/// What ends a lock wait.
+pub(super) async fn enforce(
+    session: &mut Session,
+    locks: &[(u32, TableLockMode)],
+    is_alone: bool,
+    txn: &dyn KvTransaction,
+    limits: Limits,
+) -> SqlResult<()> {
+    if !is_alone {
+        return record_locks(session, txn, true).await.map(drop);
+    }
+    // Recording does this too.
+    let kv = &*session.server.kv;
+    Box::pin(prepared::outwait(kv, locks, &*session.core, limits, true)).await.map(drop)
 }
 
 /// Locks the [`exclusive_tables`](VersionedPlan::exclusive_tables) of `plan`, on all nodes.

@@ -32,7 +32,7 @@ pub(crate) async fn begin_block_again(session: &mut Session) {
     if let Some(kv) = session.txn.kv.take() {
         kv.rollback().await;
     }
-    session.txn.guards = None;
+    (session.txn.guards, session.txn.deferred_locks) = (None, None);
     session.txn.catalog = None;
     session.txn.snapshot_catalog = None;
     // The next key-value transaction must be told again whether it writes provisionally.

@@ -13,6 +13,7 @@
 //! provisional.rs       writes of eventual sessions, and what their token says of them
 //! recent.rs            first attempts that bet on a recent snapshot or a guessed row
 //! sequence_checks.rs   that proof for sequences
+//! settle.rs            takes the locks that online schema changes have put off
 //! statistics.rs        stores the results of ANALYZE at COMMIT
 //! suspended.rs         the next rows of a query with volatile functions
 //! two_phase.rs         PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
@@ -31,6 +32,7 @@ mod past;
 mod provisional;
 pub(crate) mod recent;
 mod sequence_checks;
+pub(crate) mod settle;
 mod statistics;
 pub(crate) mod suspended;
 pub(crate) mod two_phase;

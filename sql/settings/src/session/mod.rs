@@ -69,6 +69,9 @@ pub struct Effective {
     pub reads_by_quorum: bool,
     /// `locking`.
     pub is_optimistic: bool,
+    pub online_schema_changes: bool,
+    /// In bytes.
+    pub online_schema_change_min_size: usize,
     pub hnsw_ef_search: u16,
     pub ivfflat_probes: u16,
     /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
@@ -184,6 +187,8 @@ impl Settings {
                 consistency: ConsistencyLevel::Strong,
                 reads_by_quorum: false,
                 is_optimistic: false,
+                online_schema_changes: true,
+                online_schema_change_min_size: 0,
                 hnsw_ef_search: 0,
                 ivfflat_probes: 0,
                 planner: Options::default(),
@@ -585,6 +590,10 @@ impl Settings {
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
             reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
             is_optimistic: position("locking").is_some_and(|at| text(at) == "optimistic"),
+            online_schema_changes: position("online_schema_changes")
+                .is_none_or(|at| text(at) == "on"),
+            online_schema_change_min_size: number("online_schema_change_min_size")
+                .map_or(0, |kilobytes| kilobytes as usize * 1024),
             hnsw_ef_search: number("hnsw.ef_search").unwrap_or_default() as u16,
             ivfflat_probes: number("ivfflat.probes").unwrap_or_default() as u16,
             planner: Options {

@@ -111,6 +111,7 @@ pub enum Stmt {
         with_data: bool,
     },
     Reindex {
+        concurrently: bool,
         kind: Option<ObjectKind>,
         name: Option<ObjectName>,
         is_of_system: bool,

@@ -252,9 +252,7 @@ impl Parser<'_> {
             options.iter().any(|(name, value)| name.name == wanted && !is_off(value))
         };
         let which = self.accept_one_of(&["index", "table", "schema", "database", "system"]);
-        if self.accept_word("concurrently") || has("concurrently") {
-            self.ignore("CONCURRENTLY", "REINDEX blocks the table until its transaction ends");
-        }
+        let concurrently = self.accept_word("concurrently") || has("concurrently");
         let kind = match which {
             Some(0) => Some(ObjectKind::Index),
             Some(1) => Some(ObjectKind::Table),
@@ -266,7 +264,8 @@ impl Parser<'_> {
             Tok::End | Tok::Semicolon => None,
             _ => Some(self.object_name()?),
         };
-        Ok(Stmt::Reindex { kind, name, is_of_system: which == Some(4), only_checks: has("check") })
+        let (is_of_system, only_checks) = (which == Some(4), has("check"));
+        Ok(Stmt::Reindex { concurrently, kind, name, is_of_system, only_checks })
     }
 
     pub(super) fn cluster(&mut self) -> Result<Stmt> {

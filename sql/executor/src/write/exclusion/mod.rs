@@ -149,7 +149,7 @@ pub async fn check(ctx: &Arc<ExecContext>, of: (Oid, Oid), keys: &[Key]) -> SqlR
     Ok(())
 }
 
-/// Checks all rows of a table against a new index, which has been filled. No other transaction can write the table.
+/// Checks all rows of a table against a new index, which has been filled.
 ///
 /// # Errors
 /// 23P01.
@@ -160,14 +160,31 @@ pub async fn validate(
 ) -> SqlResult<()> {
     let checker = Checker { ctx, code, index };
     let columns: Vec<usize> = index.columns().collect();
-    let mut cursor = Cursor::by_key_prefix(code, &[], ReadAt::Latest)?;
+    let mut cursor = Cursor::by_key_prefix(code, &[], ctx.newest())?;
     while let Some(page) = cursor.next(ctx, &columns, usize::MAX).await? {
+        ctx.note_work(0, page.len()).await?;
         for found in page {
             let Some(values) = index.exclusion_key(&found.row, &ctx.eval())? else { continue };
-            let row = KeyedRow { key: found.key, values };
-            if let Some(other) = checker.conflict_of(&row, &|other| *other != row.key).await? {
-                return Err(checker.violation("could not create", &row, "key", &other));
-            }
+            checker.validate(&KeyedRow { key: found.key, values }).await?;
+        }
+    }
+    Ok(())
+}
+
+/// The same for the rows under `keys`.
+///
+/// # Errors
+/// 23P01.
+pub async fn validate_rows(
+    code: &TableCode,
+    index: &IndexCode,
+    keys: &[Key],
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let checker = Checker { ctx, code, index };
+    for chunk in keys.chunks(CHUNK_ROWS) {
+        for row in checker.read(chunk.to_vec()).await? {
+            checker.validate(&row).await?;
         }
     }
     Ok(())
@@ -192,6 +209,13 @@ fn constraint(ctx: &ExecContext, (table, constraint): (Oid, Oid)) -> Option<&Con
 }
 
 impl Checker<'_> {
+    async fn validate(&self, row: &KeyedRow) -> SqlResult<()> {
+        match self.conflict_of(row, &|other| *other != row.key).await? {
+            Some(other) => Err(self.violation("could not create", row, "key", &other)),
+            None => Ok(()),
+        }
+    }
+
     /// Locks the intervals of `rows`. Returns the first that has a conflict, and the other row.
     async fn lock_and_search<'r>(
         &self,
@@ -258,7 +282,7 @@ impl Checker<'_> {
         counts: &(dyn Fn(&Key) -> bool + Sync),
     ) -> SqlResult<Option<KeyedRow>> {
         let mut keys =
-            candidates(self.code, self.index, &row.values, ReadAt::Latest, self.ctx).await?;
+            candidates(self.code, self.index, &row.values, self.ctx.newest(), self.ctx).await?;
         keys.retain(counts);
         for chunk in keys.chunks(CHUNK_ROWS) {
             let mut others = self.read(chunk.to_vec()).await?.into_iter();
@@ -274,7 +298,7 @@ impl Checker<'_> {
     /// The newest versions of those rows that exist and can conflict.
     async fn read(&self, keys: Vec<Key>) -> SqlResult<Vec<KeyedRow>> {
         self.ctx.check_cancel()?;
-        let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        let stored = self.ctx.txn.multi_get(&keys, self.ctx.newest()).await?;
         let mut rows = Vec::new();
         for (key, stored) in keys.into_iter().zip(stored) {
             rows.extend(self.keyed(key, stored.as_deref()).await?);
@@ -286,7 +310,7 @@ impl Checker<'_> {
     async fn keyed(&self, key: Key, stored: Option<&[u8]>) -> SqlResult<Option<KeyedRow>> {
         let Some(stored) = stored else { return Ok(None) };
         let mut row = self.code.decode(stored, &self.index.columns().collect::<Vec<_>>())?;
-        self.ctx.values_at(ReadAt::Latest).fetch_row(&mut row, expr::Needs::all).await?;
+        self.ctx.values_at(self.ctx.newest()).fetch_row(&mut row, expr::Needs::all).await?;
         Ok(self.index.exclusion_key(&row, &self.ctx.eval())?.map(|values| KeyedRow { key, values }))
     }
 

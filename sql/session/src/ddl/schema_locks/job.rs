@@ -6,7 +6,6 @@ use crate::state::Session;
 use crate::state::own_catalog::OwnCatalog;
 use crate::transaction::lock_table;
 use catalog::{Catalog, Oid};
-use executor::ddl;
 use executor::execution::ExecContext;
 use schema_changes::CatalogUpdate;
 use schema_changes::private::SchemaLocks;
@@ -35,7 +34,7 @@ impl Session {
             let first_oid = self.server.expected_oid(base.committed());
             let (mut update, mut result) = work_out(&before.numbering_from(first_oid))?;
             let tables_held = self.txn.tables_held();
-            lock_table::hold_strongly(self, &ddl::tables_reached(&[], before, &update), &ctx)
+            lock_table::hold_strongly(self, &ddl::tables_reached(&[], before, &update), true, &ctx)
                 .await?;
             let keys = SchemaLocks::of_change(before, &update.catalog, first_oid);
             let missing = keys.without(base.locks()).without(&held);

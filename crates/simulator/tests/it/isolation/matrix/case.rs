@@ -12,6 +12,8 @@ pub struct Case {
     pub shape: Shape,
     pub role: Role,
     pub level: Level,
+    /// The change puts off its locks, however small its tables are.
+    pub is_online: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +90,8 @@ const WRITE_WITNESS: &str = "INSERT INTO witness VALUES (1)";
 
 impl Case {
     pub fn name(&self) -> String {
-        format!("{}/{:?}/{:?}/{:?}", self.change.name, self.shape, self.role, self.level)
+        let way = if self.is_online { "online" } else { "direct" };
+        format!("{}/{:?}/{:?}/{:?}/{way}", self.change.name, self.shape, self.role, self.level)
     }
 
     /// A standalone statement cannot be left open. Write skew has no serial order, and REPEATABLE READ allows it: in

@@ -88,7 +88,7 @@ fn pattern() -> Option<String> {
     std::env::var("SHANGHAI_CASE").ok()
 }
 
-/// A pattern has up to four parts. Each is `*` or a list of names with commas.
+/// A pattern has up to five parts. Each is `*` or a list of names with commas.
 fn is_selected(case: &Case) -> bool {
     pattern().is_none_or(|pattern| {
         let name = case.name();
@@ -97,13 +97,16 @@ fn is_selected(case: &Case) -> bool {
     })
 }
 
-/// Each selected combination, at one of its selected levels.
+/// Each selected combination, at one of its selected levels, online or direct.
 fn choose(changes: &'static [Change], roles: &[Role], random: &mut Random) -> Vec<Case> {
     let mut cases = Vec::new();
     for change in changes {
         for (&shape, &role) in change.shapes.iter().flat_map(|s| roles.iter().map(move |r| (s, r)))
         {
-            let mut levels = LEVELS.map(|level| Case { change, shape, role, level }).to_vec();
+            let of = |level| {
+                [false, true].map(|is_online| Case { change, shape, role, level, is_online })
+            };
+            let mut levels = LEVELS.map(of).concat();
             levels.retain(|case| case.is_possible() && is_selected(case));
             if !levels.is_empty() {
                 cases.push(*random.choose(&levels));
@@ -200,7 +203,12 @@ fn play_all(
     let mut games = Vec::new();
     for (&case, schema) in cases.iter().zip(schemas) {
         let mut sessions = [A, B].map(|node| cluster.session(node));
-        sessions.iter_mut().for_each(|session| case::enter(session, schema));
+        for session in &mut sessions {
+            case::enter(session, schema);
+            if case.is_online {
+                session.run("SET online_schema_change_min_size = 0");
+            }
+        }
         let phases = phases.clone();
         games.push(Pending::spawn(move || play(case, sessions, &phases)));
     }

@@ -1,0 +1,133 @@
+//! Fills a new index. Each core reads pieces of the table and sorts their entries, and one merge writes all of them in key order.
+
+use super::loader::Loader;
+use super::sorter::{Run, Sorter};
+use catalog::IndexId;
+use core_domain::Span;
+use datum::Datum;
+use executor::access::Cursor;
+use executor::execution::{ExecContext, cut_span, readers_max};
+use executor::hits::Hit;
+use executor::table_code::{IndexCode, TableCode};
+use executor::vector_index;
+use executor::write::exclusion;
+use expr::{EvalContext, Needs};
+use parking_lot::Mutex;
+use sql_base::cpu::supervised;
+use sql_error::{SqlError, SqlResult};
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+const PAGE_ROWS: usize = 4096;
+
+/// What the readers share.
+struct Build {
+    ctx: Arc<ExecContext>,
+    code: Arc<TableCode>,
+    index: IndexId,
+    /// The parts of the table that have yet to be read, the first one last.
+    unread: Mutex<Vec<Span>>,
+    readers: usize,
+}
+
+/// Puts every row of the table into a new index, and validates its exclusion constraint if it has one.
+pub(super) async fn fill_index(
+    code: &Arc<TableCode>,
+    index: IndexId,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<()> {
+    let own = code.index(index)?;
+    if own.vector.is_some() {
+        return Box::pin(vector_index::build(code, index, ctx)).await;
+    }
+    // Routines run one at a time, in the statement's own task.
+    let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
+    // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
+    let mut pieces = cut_span(&code.row_keys.span(), readers, ctx.newest(), &*ctx.txn).await?;
+    pieces.reverse();
+    let unread = Mutex::new(pieces);
+    let build = Arc::new(Build { ctx: ctx.clone(), code: code.clone(), index, unread, readers });
+    let mut loader = Loader::new(code, ctx);
+    // Once, unless a sorter gets full.
+    while !build.unread.lock().is_empty() {
+        loader.merge(build.read_on_all_cores().await?).await?;
+    }
+    loader.finish().await?;
+    if !own.index.exclusion.is_empty() {
+        exclusion::validate(code, own, ctx).await?;
+    }
+    Ok(())
+}
+
+impl Build {
+    async fn read_on_all_cores(self: &Arc<Self>) -> SqlResult<Vec<Run>> {
+        if self.readers == 1 {
+            return self.clone().read().await;
+        }
+        let mut tasks = JoinSet::new();
+        for _ in 0..self.readers {
+            tasks.spawn(supervised(self.clone().read()));
+        }
+        let mut runs = Vec::new();
+        while let Some(own) = tasks.join_next().await {
+            runs.extend(own.map_err(|error| SqlError::internal(format!("index build: {error}")))??);
+        }
+        Ok(runs)
+    }
+
+    /// Sorts the entries of unread pieces, until there are none or the sorter is full.
+    async fn read(self: Arc<Self>) -> SqlResult<Vec<Run>> {
+        let (ctx, code, index) = (&self.ctx, &self.code, self.code.index(self.index)?);
+        let mut wanted: Vec<usize> = index.columns().collect();
+        wanted.sort_unstable();
+        wanted.dedup();
+        let (mut sorter, mut row) = (Sorter::new(self.readers), vec![Datum::Null; code.width()]);
+        let mut cursor = Cursor::by_key_prefix(code, &[], ctx.newest())?;
+        cursor.read_instead(Vec::new());
+        let mut scratch = Vec::new();
+        loop {
+            let Some(mut hits) = cursor.hits(ctx, PAGE_ROWS).await? else {
+                let Some(piece) = self.unread.lock().pop() else { break };
+                cursor.read_instead(vec![piece]);
+                continue;
+            };
+            ctx.note_work(hits.left(), hits.bytes()).await?;
+            let eval = ctx.eval();
+            let needs = || Needs::columns(index.columns());
+            while hits.prepare(code, None, ctx.locked_values(), needs).await? {
+                while let Some(hit) = hits.take(code)? {
+                    hit.decode(&wanted, &mut row)?;
+                    let push = |key: &[u8], value: &[u8]| sorter.push(key, value);
+                    lend_entries(code, index, (&hit, &row), &eval, &mut scratch, push)?;
+                }
+                // The entries of one page may be far larger than its rows.
+                if hits.left() > 0 {
+                    sorter.make_room();
+                }
+            }
+            if !sorter.make_room() {
+                self.unread.lock().extend(cursor.take_spans());
+                break;
+            }
+        }
+        Ok(sorter.finish())
+    }
+}
+
+/// Shows `take` the key and the value of each entry that a row has in `index`.
+#[inline]
+pub(super) fn lend_entries(
+    code: &TableCode,
+    index: &IndexCode,
+    (hit, row): (&Hit<'_>, &[Datum]),
+    eval: &EvalContext<'_>,
+    scratch: &mut Vec<u8>,
+    mut take: impl FnMut(&[u8], &[u8]),
+) -> SqlResult<()> {
+    if index.index.is_ordered() {
+        return index.lend_entry((hit.stored_key(), row), eval, scratch, take);
+    }
+    let keys = index.term_entries(code, row, &hit.row_key()?, eval)?;
+    keys.iter().for_each(|key| take(key.as_ref(), &[]));
+    Ok(())
+}

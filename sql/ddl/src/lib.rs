@@ -1,0 +1,399 @@
+//! Schema changes as transactions.
+//!
+//! ```text
+//! explain.rs       what a change would scan and rewrite
+//! events.rs        what event triggers learn of a change
+//! locks.rs         the table locks of a change; the session takes them, and its key locks (sql/session/src/ddl/schema_locks.rs)
+//! online/          follows the writers of an online change
+//! steps.rs         the work on rows, as a list
+//! sequences.rs     the work on sequences
+//! change.rs        plan ─▶ CatalogChange ─▶ new catalog, work to do
+//! template.rs      copies the contents of a template database
+//! converted.rs     copies restored tables whose values name objects by OID
+//! rewrite.rs       copies rewritten tables; pages.rs reads them ahead
+//! index_build.rs   fills new indexes; index_check.rs compares one with its table
+//! row_test.rs      tests rows against new constraints
+//! sorter.rs        sorts keys, with spill files; loader.rs writes them
+//! programs.rs      routines, triggers and policies
+//! search_users.rs  the indexes that a changed text search object makes stale
+//! role.rs          roles: passwords as SCRAM verifiers
+//! ```
+//!
+//! At COMMIT the changed records are written, with the spans that were dropped. The store erases those once no snapshot needs them.
+//!
+//! Invariants: this crate knows no session, takes no table lock, and neither begins nor commits a transaction.
+
+mod change;
+mod converted;
+pub mod events;
+mod expiry;
+mod explain;
+mod index_build;
+mod index_check;
+mod loader;
+mod locks;
+mod online;
+mod pages;
+mod programs;
+mod rewrite;
+pub mod role;
+mod row_test;
+mod search_users;
+mod sequences;
+mod sorter;
+mod steps;
+mod template;
+
+pub use converted::convert_rows;
+pub use locks::{sources_of, tables_of, tables_reached};
+pub use online::Backlog;
+pub use search_users::stale_indexes;
+pub use steps::validate;
+
+use catalog::keys::SequenceState;
+use catalog::temporary::{TemporaryIds, is_temporary};
+use catalog::{Catalog, ConstraintKind, ObjectKey, TableDescriptor, difference};
+use core_domain::{AuditKind, Feature, Key, Span, Timestamp};
+use executor::execution::ExecContext;
+use executor::table_code::{IndexCode, TableCode};
+use plan::DdlPlan;
+use schema_changes::private::SchemaLocks;
+use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
+use sequences::SequenceWork;
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
+use std::sync::Arc;
+use syntax::locks::TableLockMode;
+
+/// What an index entry takes on disk at least.
+const ENTRY_BYTES_MIN: u64 = 8;
+
+/// What remains to be done once the transaction has committed.
+#[derive(Clone, Default)]
+pub struct AtCommit {
+    /// Table groups that want a range of their own.
+    pub new_groups: Vec<u32>,
+    /// Sequences whose cached blocks are void.
+    pub changed_sequences: Vec<u32>,
+    /// Events to publish, with their descriptions.
+    pub audit: Vec<(AuditKind, String)>,
+}
+
+impl AtCommit {
+    pub fn append(&mut self, mut other: AtCommit) {
+        self.new_groups.append(&mut other.new_groups);
+        self.changed_sequences.append(&mut other.changed_sequences);
+    }
+}
+
+/// A schema change that is worked out, and not yet written.
+pub struct SchemaChange {
+    update: CatalogUpdate,
+    more: change::More,
+    copies_at: Option<Timestamp>,
+}
+
+impl SchemaChange {
+    /// New objects are numbered from `first_oid` on. A local plan that creates something needs `ids` instead.
+    pub fn new(
+        plan: &DdlPlan,
+        ids: Option<Arc<TemporaryIds>>,
+        first_oid: u32,
+        ctx: &ExecContext,
+    ) -> SqlResult<Self> {
+        let mut change = begin(first_oid, ctx);
+        if plan.is_local() {
+            change.keep_in_session(ids);
+        }
+        let more = change::apply(plan, &mut change, ctx)?;
+        expiry::refuse_dropped_columns(plan, &ctx.catalog, change.catalog())?;
+        // ALTER TYPE has done this step by step.
+        if plan.template().is_none() && !matches!(plan, DdlPlan::AlterType { .. }) {
+            respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
+        }
+        change.link_types()?;
+        temporary::check_persistence(&change)?;
+        schema_changes::type_usage::check_new_uses(
+            &ctx.catalog,
+            change.catalog(),
+            ctx.host.rights(),
+        )?;
+        let update = change.finish().uncommitted(&ctx.catalog);
+        expiry::check_changed(&ctx.catalog, &update.catalog)?;
+        schema_changes::table::typed::check_changed(&ctx.catalog, &update.catalog)?;
+        Ok(Self { update, more, copies_at: None })
+    }
+
+    /// The key locks that `plan` would need with CASCADE. `before` is its catalog without temporary objects.
+    pub fn locks_of_cascade(
+        plan: &DdlPlan,
+        before: &Catalog,
+        first_oid: u32,
+        ctx: &ExecContext,
+    ) -> SqlResult<SchemaLocks> {
+        let mut change = begin(first_oid, ctx);
+        change.always_cascade();
+        change::apply(plan, &mut change, ctx)?;
+        Ok(SchemaLocks::of_change(before, &change.finish().catalog.without_temporary(), first_oid))
+    }
+
+    /// Whether it reads or writes rows.
+    pub fn has_work(&self) -> bool {
+        let CatalogUpdate { rewrites, new_indexes, validations, .. } = &self.update;
+        !(rewrites.is_empty() && new_indexes.is_empty() && validations.is_empty())
+    }
+
+    /// Whether writers must not allocate numbers after it: it gives a sequence a new value.
+    pub fn restarts_sequences(&self) -> bool {
+        !self.update.restarted_sequences.is_empty() || !self.more.sequence_values.is_empty()
+    }
+
+    /// Whether a [`Backlog`] can follow its work.
+    pub fn can_be_online(&self) -> bool {
+        let can_follow = |validation: &Validation| match *validation {
+            Validation::Index { .. } => false,
+            Validation::Constraint { table, constraint } => {
+                let own = self.catalog().table(table).and_then(|own| own.constraint(constraint));
+                !matches!(own.map(|own| &own.kind), Some(ConstraintKind::ForeignKey(key)) if key.has_period)
+            }
+            Validation::NotNull { .. }
+            | Validation::Domain { .. }
+            | Validation::Partition { .. } => true,
+        };
+        !self.restarts_sequences() && self.update.validations.iter().all(can_follow)
+    }
+
+    /// Where it reads in order to write, each with a limit. On every node it writes at least as much as that span takes there,
+    /// up to the limit.
+    pub fn disk_needs(&self, ctx: &ExecContext) -> Vec<(Span, u64)> {
+        let copies = self.update.rewrites.iter();
+        let copies = copies.map(|own| (Span::prefix(Key::table_prefix(own.from)), u64::MAX));
+        let indexed = self.update.new_indexes.iter().filter_map(|(oid, id)| {
+            let table = self.catalog().table(*oid)?;
+            table.indexes.iter().find(|own| own.id == *id && own.predicate.is_none())?;
+            let bytes = steps::estimated_rows(table, ctx) * ENTRY_BYTES_MIN;
+            Some((Span::prefix(Key::table_prefix(table.id)), bytes))
+        });
+        copies.chain(indexed).collect()
+    }
+
+    /// The catalog after the change.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.update.catalog
+    }
+
+    /// The tables that get a new index.
+    pub fn indexed_tables(&self) -> Vec<u32> {
+        self.update.new_indexes.iter().map(|(table, _)| *table).collect()
+    }
+
+    pub fn created_table(&self) -> Option<u32> {
+        self.more.created_table
+    }
+
+    pub fn created_routine(&self) -> Option<u32> {
+        self.more.created_routine
+    }
+
+    /// The table locks that it needs besides those of the `named` tables.
+    pub fn tables_reached(
+        &self,
+        named: &[(u32, TableLockMode)],
+        before: &Catalog,
+    ) -> Vec<(u32, TableLockMode)> {
+        locks::tables_reached(named, before, &self.update)
+    }
+
+    /// The key locks that it needs. `before` is its catalog without temporary objects.
+    pub fn key_locks(&self, before: &Catalog, first_oid: u32) -> SchemaLocks {
+        let mut locks =
+            SchemaLocks::of_change(before, &self.catalog().without_temporary(), first_oid);
+        let sequences = self.more.altered_sequences.iter().chain(&self.update.restarted_sequences);
+        for sequence in sequences.filter(|oid| before.sequence(**oid).is_some()) {
+            locks.add_change_of(ObjectKey::Sequence(*sequence));
+        }
+        locks
+    }
+
+    pub fn updated_rows(&self) -> usize {
+        self.more.updated_rows
+    }
+
+    /// A template is to be copied as of `at`, when its tables were as the change found them.
+    pub fn copy_as_of(&mut self, at: Timestamp) {
+        self.copies_at = Some(at);
+    }
+
+    /// The caller holds every table that changes. With a `backlog`, writers may go on in the tables that it expects them in.
+    pub async fn carry_out(
+        mut self,
+        backlog: Option<&mut Backlog>,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<AtCommit> {
+        let changed = self.catalog();
+        let shared = changed.without_temporary();
+        for table in difference::changed_tables(&ctx.catalog, changed).filter_map(|(_, new)| new) {
+            // The job's progress refers to the rows where they are.
+            if let Some(index) = table.invalid_index()
+                && ctx.catalog.table(table.oid).is_some_and(|old| old.id != table.id)
+            {
+                return Err(in_progress(
+                    format!("cannot truncate or rewrite table \"{}\"", table.name),
+                    &index.name,
+                ));
+            }
+            check_texts(table, if is_temporary(table.oid) { changed } else { &shared })?;
+            if let Some(old) = ctx.catalog.table(table.oid).and_then(|old| ctx.code(old).ok()) {
+                check_immutable(&old, &TableCode::new(table, changed)?)?;
+            }
+        }
+        if let Some((copy, at)) = self.more.copy.take().zip(self.copies_at) {
+            let ctx = Arc::new(ctx.with_catalog(self.catalog().clone(), &[]));
+            Box::pin(template::copy_contents(copy, at, &ctx)).await?;
+        }
+        if let Some(change) = &self.more.large_objects {
+            Box::pin(change.carry_out(ctx)).await?;
+        }
+        carry_out(self.update, &self.more, backlog, ctx).await
+    }
+}
+
+fn begin(first_oid: u32, ctx: &ExecContext) -> CatalogChange {
+    let (catalog, owner) = (ctx.catalog.numbering_from(first_oid), change::owner_of(ctx));
+    let mut change = CatalogChange::new(&catalog, ctx.database, owner, &ctx.schemas);
+    change.find_calls_with(binder::objects_used);
+    change.follow_version(ctx.types.version);
+    if !ctx.host.has_feature(Feature::LateSql) {
+        change.suit_older_nodes();
+    }
+    change
+}
+
+fn in_progress(message: String, index: &str) -> SqlError {
+    SqlError::new(sqlstate::OBJECT_IN_USE, message)
+        .with_detail(format!("Index \"{index}\" is being built or dropped."))
+        .with_hint(
+            "Wait for its job in shanghai.jobs, or end it with CANCEL JOB or a plain DROP INDEX.",
+        )
+}
+
+/// Prints the definitions anew that would no longer mean what they meant in `before`.
+///
+/// # Errors
+/// 0A000 if one no longer binds. The others are renewed all the same.
+pub fn respell(
+    change: &mut CatalogChange,
+    before: &Catalog,
+    database: u32,
+    renames: bool,
+) -> SqlResult<()> {
+    respell::respell_definitions(
+        change,
+        before,
+        renames,
+        |definition, after| binder::respell_definition(before, after, database, definition),
+        |definition, after| binder::check_definition(after, database, definition).is_ok(),
+    )
+}
+
+/// # Errors
+/// 42P17 if a column's new type makes an indexed expression or predicate depend on the session.
+fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
+    let is_immutable = |index: &IndexCode| {
+        index.predicate.iter().chain(&index.expressions).all(expr::Expr::counts_as_immutable)
+    };
+    let was_immutable = |oid| {
+        old.indexes.iter().chain(&old.inverted).any(|own| own.index.oid == oid && is_immutable(own))
+    };
+    match new
+        .indexes
+        .iter()
+        .chain(&new.inverted)
+        .any(|own| !is_immutable(own) && was_immutable(own.index.oid))
+    {
+        true => Err(SqlError::new(
+            sqlstate::INVALID_OBJECT_DEFINITION,
+            "functions in index expression must be marked IMMUTABLE",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
+pub fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
+    let code = TableCode::new(table, catalog)?;
+    // The transactions that maintain such an index have no session.
+    if let Some(own) = code.inverted.iter().find(|own| own.vector.is_some() && own.calls_routine())
+    {
+        let error = SqlError::unsupported(format!(
+            "calling a routine in vector index \"{}\"",
+            own.index.name
+        ));
+        return Err(error.with_hint("Index a stored generated column instead."));
+    }
+    code.parts(catalog).map(drop)
+}
+
+/// Does the work on data.
+async fn carry_out(
+    update: CatalogUpdate,
+    more: &change::More,
+    mut backlog: Option<&mut Backlog>,
+    ctx: &Arc<ExecContext>,
+) -> SqlResult<AtCommit> {
+    more.warnings.iter().for_each(|warning| ctx.notice(warning.clone()));
+    for notice in &update.notices {
+        let mut told = SqlError::warning(notice.sqlstate, &notice.message);
+        if !notice.sqlstate.starts_with("01") {
+            told.severity = Severity::Notice;
+        }
+        told.detail.clone_from(&notice.detail);
+        ctx.notice(told);
+    }
+    update.dropped_spans.iter().try_for_each(|span| ctx.txn.drop_span(span))?;
+    let old = ctx.catalog.clone();
+    // Everything below sees the new catalog.
+    let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
+    let ctx = ctx.with_catalog(update.catalog.clone(), &changed_sequences);
+    // A later round may run after SET ROLE.
+    let ctx = Arc::new(if backlog.is_some() { ctx.keeping_role() } else { ctx });
+    for sequence in update.new_sequences.iter().filter_map(|oid| ctx.catalog.sequence(*oid)) {
+        ctx.txn.put(sequence.key(), SequenceState::initial(sequence).encode())?;
+    }
+    let sequences = SequenceWork::of(&update, more, &old);
+    changed_sequences.extend(sequences.written());
+    match &mut backlog {
+        Some(backlog) => backlog.postpone(sequences, &ctx),
+        None => sequences.carry_out(&ctx).await?,
+    }
+    let steps = steps::steps_of(&update, &old, &more.conversions, &ctx)?;
+    let at = match backlog.as_mut().filter(|_| !steps.is_empty()) {
+        Some(backlog) => Some(backlog.advance(&ctx).await?),
+        None => None,
+    };
+    let progress = ctx.host.progress();
+    progress.expect_steps(steps.iter().filter_map(|step| step.work.kind(&old)).count());
+    for step in steps {
+        if let Some(kind) = step.work.kind(&old) {
+            let table = &step.work.scanned().table;
+            progress.begin_step(kind, table.oid, steps::estimated_rows(table, &ctx));
+        }
+        let own = at.map_or_else(|| step.ctx.clone(), |at| Arc::new(step.ctx.fixed_at(at)));
+        step.work.run(&own).await?;
+        if let Some(backlog) = &mut backlog {
+            backlog.follow(step);
+        }
+    }
+    Ok(AtCommit { new_groups: update.new_groups, changed_sequences, audit: Vec::new() })
+}
+
+fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>> {
+    let table = ctx.catalog.table(table).ok_or_else(|| {
+        SqlError::internal(format!("table {table} is not in its own new catalog"))
+    })?;
+    ctx.code(table)
+}
+
+/// Differs once the definition of `table` has changed.
+pub fn digest(table: &TableDescriptor) -> Vec<u8> {
+    <sha2::Sha256 as sha2::Digest>::digest(core_domain::record::encode(table)).to_vec()
+}

@@ -1,0 +1,215 @@
+//! Ends the online part of a transaction's schema changes: at COMMIT, or before a statement that uses one of their tables.
+//!
+//! ```text
+//! rounds until one is short ─▶ wait for the locks, with more rounds meanwhile ─▶ record the locks ─▶ the last round
+//!   │ they do not get shorter
+//!   └▶ brake: lock writers out for a moment, again and again, with ever shorter pauses
+//! ```
+//!
+//! Only the last round matters for correctness: it reads at a timestamp after which no writer commits.
+
+use super::lock_table;
+use crate::session_core::SessionCore;
+use crate::state::Session;
+use crate::state::deferred_locks::DeferredLocks;
+use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::services::{Service, Tracker};
+use core_domain::{KvTransaction, StatementMode};
+use ddl::Backlog;
+use locks::{Acquired, Wanted, prepared};
+use plan::{DdlPlan, Plan, SessionPlan};
+use sql_base::limits::Limits;
+use sql_error::{SqlError, SqlResult};
+use std::sync::Arc;
+use std::time::Duration;
+use syntax::locks::TableLockMode;
+use system_tables::ChangePhase;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Writers may wait for two such rounds.
+const SHORT_ROUND: Duration = Duration::from_millis(100);
+/// A round with fewer rows is as short as the network allows.
+const FEW_ROWS: usize = 20;
+/// A round gains on the writers if it takes at most this share of the one before.
+const GAIN: f64 = 0.75;
+/// How long the brake locks writers out. Its pauses are twice as long at first, and halve with each level.
+const BRAKE_HOLD: Duration = Duration::from_millis(300);
+/// Beyond it the change takes its locks, however long the last round is.
+const BRAKE_LEVEL_MAX: u32 = 5;
+/// Between two rounds while the change waits for its locks.
+const ROUND_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Settles before a statement whose effects the routines of a later round could see.
+///
+/// # Errors
+/// As [`settle`].
+pub(crate) async fn settle_for_routines(session: &mut Session, plan: &Plan) -> SqlResult<()> {
+    let has_effects = match plan {
+        Plan::Ddl(ddl) => {
+            !matches!(**ddl, DdlPlan::AlterTable { .. } | DdlPlan::CreateIndex { .. })
+        }
+        Plan::Session(command) => !matches!(command, SessionPlan::Show { .. }),
+        plan => plan.writes(),
+    };
+    let is_affected = |own: &Arc<DeferredLocks>| !own.is_working && own.backlog.calls_routines();
+    match has_effects && session.txn.deferred_locks.as_ref().is_some_and(is_affected) {
+        true => {
+            settle_early(session, "This statement could affect a function that it calls.").await
+        }
+        false => Ok(()),
+    }
+}
+
+/// Settles before a statement that uses `tables`, if one of them needs that.
+///
+/// # Errors
+/// As [`settle`].
+pub(crate) async fn settle_for(session: &mut Session, tables: &[u32]) -> SqlResult<()> {
+    match tables.iter().any(|table| session.txn.is_unsettled(*table)) {
+        true => settle_early(session, "This statement needs the rows to stand still.").await,
+        false => Ok(()),
+    }
+}
+
+/// Settles before COMMIT, and tells the client the `reason`.
+///
+/// # Errors
+/// As [`settle`].
+pub(crate) async fn settle_early(session: &mut Session, reason: &str) -> SqlResult<()> {
+    let Some(deferred) = session.txn.deferred_locks.clone() else { return Ok(()) };
+    // A routine of the change's own work would read what the earlier steps have not finished. The table's lock refuses it.
+    if deferred.is_working && deferred.backlog.has_steps() {
+        return Ok(());
+    }
+    let catalog = session.catalog().await?;
+    let mut names = deferred.locks.iter().filter_map(|(oid, _)| Some(&catalog.table(*oid)?.name));
+    let what = names.next().map_or("its tables".to_owned(), |name| format!("table \"{name}\""));
+    let message = format!("the schema change locks {what} from now until the transaction ends");
+    session.core.notice(SqlError::notice(message).with_detail(reason));
+    settle(session).await?;
+    if deferred.is_working {
+        // The statement that works catches up when it is done.
+        session.txn.edit_deferred_locks(|own| own.is_working = true);
+    }
+    Ok(())
+}
+
+/// Takes the deferred locks, and completes the work on rows.
+///
+/// # Errors
+/// Those of class 23 for a row that was written meanwhile; what ends a lock wait.
+pub(crate) async fn settle(session: &mut Session) -> SqlResult<()> {
+    let (Some(deferred), Some(kv)) = (session.txn.deferred_locks.clone(), session.txn.kv.clone())
+    else {
+        return Ok(());
+    };
+    let (core, mut limits) = (session.core.clone(), session.limits());
+    limits.lock = limits.lock.into_iter().chain(deferred.lock_timeout).min();
+    let _reporting = (!deferred.is_working).then(|| core.progress.resume(deferred.progress));
+    tokio::select! {
+        biased;
+        settled = lock_and_catch_up(session, &deferred, &*kv, limits) => settled,
+        error = core.limit_reached(limits) => Err(error),
+    }
+}
+
+async fn lock_and_catch_up(
+    session: &mut Session,
+    deferred: &DeferredLocks,
+    kv: &dyn KvTransaction,
+    limits: Limits,
+) -> SqlResult<()> {
+    let (core, server, job) = (session.core.clone(), session.server.clone(), session.job.clone());
+    let own_tracker = job.is_none().then(|| Service::IndexBuilds.tracker());
+    let tracker = job.as_ref().map(|job| &job.tracker).or(own_tracker.as_ref());
+    let (locks, mut backlog) =
+        (Vec::from_iter(deferred.locks.iter().copied()), deferred.backlog.clone());
+    if !deferred.is_working {
+        // The last statement may have been a weak read.
+        kv.begin_statement(StatementMode::Write).await?;
+    }
+    if !locks.is_empty() {
+        let guards = session.txn.guards(&server, kv.id().0);
+        let against_writers = locks.iter().map(|(table, _)| (*table, TableLockMode::Share));
+        let brake = guards.wanted(&Vec::from_iter(against_writers), &*core);
+        let wanted = guards.wanted(&locks, &*core);
+        let is_alone = kv.is_alone().await?;
+        session.txn.edit_deferred_locks(|own| own.is_working = true);
+        let follower = Follower { backlog: &mut backlog, core: &core, limits, tracker };
+        let locking = async {
+            // With the locks held, this wait would stop the tables.
+            prepared::outwait(&*server.kv, &locks, &*core, limits, true).await?;
+            wanted.acquire(&*core, limits, tracker).await
+        };
+        let acquired = session.lending(Box::pin(follower.follow_until(locking, &brake))).await?;
+        session.txn.guards(&server, kv.id().0).keep_all(acquired);
+        lock_table::enforce(session, &locks, is_alone, kv, limits).await?;
+    }
+    session.txn.set_deferred_locks(None);
+    if !is_planted(PlantedBug::LastCatchUpIsSkipped) {
+        session.lending(Box::pin(backlog.catch_up(limits))).await?;
+    }
+    backlog.change_sequences(limits).await
+}
+
+struct Follower<'a> {
+    backlog: &'a mut Backlog,
+    core: &'a SessionCore,
+    limits: Limits,
+    tracker: Option<&'a Tracker>,
+}
+
+impl Follower<'_> {
+    /// Gets close to the writers, and stays there while `locking` waits.
+    async fn follow_until(
+        mut self,
+        locking: impl Future<Output = SqlResult<Acquired>>,
+        brake: &Wanted,
+    ) -> SqlResult<Acquired> {
+        self.core.progress.enter(ChangePhase::CatchingUp);
+        self.get_close(brake).await?;
+        self.core.progress.enter(ChangePhase::WaitingForLocks);
+        let (locked, mut is_locked) = watch::channel(false);
+        let locking = async { locking.await.inspect(|_| _ = locked.send_replace(true)) };
+        let following = async {
+            while timeout(ROUND_INTERVAL, is_locked.changed()).await.is_err() {
+                self.backlog.catch_up(self.limits).await?;
+            }
+            Ok(())
+        };
+        tokio::try_join!(locking, following).map(|(acquired, ())| acquired)
+    }
+
+    async fn get_close(&mut self, brake: &Wanted) -> SqlResult<()> {
+        let (mut level, mut last) = (0, Duration::MAX);
+        while level <= BRAKE_LEVEL_MAX {
+            self.tracker.inspect(|tracker| tracker.begin_step());
+            let began = Instant::now();
+            let rows = tokio::select! {
+                biased;
+                rows = self.backlog.catch_up(self.limits) => rows?,
+                error = slow_writers(brake, level, self.core, self.limits), if level > 0 => return Err(error),
+            };
+            self.tracker.inspect(|tracker| tracker.progress());
+            let took = began.elapsed();
+            if took <= SHORT_ROUND || rows <= FEW_ROWS {
+                break;
+            }
+            level += u32::from(took.div_f64(GAIN) > last);
+            last = took;
+        }
+        Ok(())
+    }
+}
+
+/// Returns only if the transaction is a deadlock victim, or is interrupted.
+async fn slow_writers(brake: &Wanted, level: u32, core: &SessionCore, limits: Limits) -> SqlError {
+    loop {
+        sleep(BRAKE_HOLD * 4 / (1 << level)).await;
+        match brake.acquire(core, Limits { lock: None, ..limits }, None).await {
+            Ok(_held) => sleep(BRAKE_HOLD).await,
+            Err(error) => return error,
+        }
+    }
+}

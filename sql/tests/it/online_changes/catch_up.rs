@@ -1,0 +1,212 @@
+//! A change that follows writers ends as one that has come after them.
+
+use super::{migrator_and_writer, says, succeeds};
+use crate::harness::Database;
+
+const TABLES: &str = "create table p (id int primary key); insert into p select generate_series(0, 3000);
+    create table t (id int primary key, a int, u int, tags int[], body text);
+    insert into t select i, i % 50, i, array[i % 7, i % 11], 'row ' || i from generate_series(1, 2500) i;
+    update t set body = repeat(md5(id::text), 500) where id % 500 = 0;
+    create table bare as select * from t;
+    create index on t (a); create index on t using gin (tags); create index on bare (a)";
+
+/// Every row changes, so that a round has several batches. Unique values and keys pass from one row to another.
+const WRITES: [&str; 2] = [
+    "update {t} set u = -u; update {t} set u = 2501 + u; delete from {t} where id % 9 = 0;
+     insert into {t} (id, a, u, tags, body) values (9, 1, 2700, '{1}', repeat('large', 3000)), (2600, 2, 2600, '{}', 'new');
+     update {t} set body = repeat('other', 3000) where id in (500, 7); update {t} set body = 'short' where id = 1000",
+    "update {t} set id = id + 5000, tags = tags || 99 where id % 4 = 1; delete from {t} where id = 500;
+     update {t} set a = 3 where id = 1500; insert into p values (3001); delete from p where id = 2999",
+];
+
+/// The second half of each comes after the first writes.
+const CHANGES: &[(&str, [&str; 2])] = &[
+    (
+        "t",
+        [
+            "create unique index on t (u) include (a)",
+            "create index on t (lower(left(body, 9))) where a < 9",
+        ],
+    ),
+    (
+        "t",
+        ["reindex table t", "alter table t add exclude using gist (int4range(u, u + 1) with &&)"],
+    ),
+    (
+        "t",
+        [
+            "alter table t alter id type bigint",
+            "alter table t add unique (u), alter a type numeric",
+        ],
+    ),
+    (
+        "t",
+        [
+            "alter table t drop constraint t_pkey, add primary key (u)",
+            "alter table t alter u type text",
+        ],
+    ),
+    (
+        "t",
+        [
+            "alter table t drop constraint t_pkey",
+            "alter table t add primary key (u), add g int generated always as (a + 1) stored",
+        ],
+    ),
+    (
+        "t",
+        [
+            "alter table t alter a type bigint using a::bigint",
+            "alter table t add foreign key (u) references p",
+        ],
+    ),
+    ("t", ["alter table t add foreign key (a) references p", "alter table p alter id type bigint"]),
+    (
+        "t",
+        [
+            "alter table t add check (a < 50), alter u set not null",
+            "alter table t drop body, alter a type text",
+        ],
+    ),
+    (
+        "t",
+        [
+            "alter table t alter id type bigint using id + 0 * floor(random())",
+            "create unique index on t (u)",
+        ],
+    ),
+    ("bare", ["alter table bare alter a type text", "alter table bare add primary key (u)"]),
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_change_ends_as_if_the_writers_had_come_first() {
+    let database = Database::new();
+    for (number, (table, changes)) in CHANGES.iter().enumerate() {
+        let schema = |name: &str| {
+            format!("create schema {name}{number}; set search_path = {name}{number}; {TABLES}")
+        };
+        let (mut migrator, mut writer) = migrator_and_writer(&database, &schema("online")).await;
+        let writes = WRITES.map(|sql| sql.replace("{t}", table));
+        succeeds(&mut migrator, &format!("set search_path = online{number}; begin")).await;
+        for (change, writes) in changes.iter().zip(&writes) {
+            succeeds(&mut migrator, change).await;
+            succeeds(&mut writer, writes).await;
+        }
+        succeeds(&mut migrator, "commit").await;
+        succeeds(&mut migrator, &format!("reindex (check) table {table}")).await;
+
+        let direct = [schema("direct"), writes.join(";"), changes.join(";")];
+        succeeds(&mut writer, &direct.join(";")).await;
+        let digest = format!(
+            "select count(*), md5(string_agg(r::text, ',' order by r::text)) from {table} r"
+        );
+        assert_eq!(
+            succeeds(&mut migrator, &digest).await,
+            writer.run(&digest).await,
+            "{changes:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_volatile_default_is_computed_once_for_each_row() {
+    let database = Database::new();
+    let (mut migrator, mut writer) = migrator_and_writer(&database, TABLES).await;
+    succeeds(&mut migrator, "begin; alter table bare add n serial primary key").await;
+    succeeds(&mut writer, "update bare set a = 0; insert into bare (id) values (9000)").await;
+    succeeds(&mut migrator, "commit").await;
+    says(
+        &mut writer,
+        "select count(*), max(n), sum(a), bool_and(n = least(id, 2501)) from bare",
+        "2501|2501|0|t",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_that_breaks_the_new_rule_fails_the_change_with_its_row() {
+    let database = Database::new();
+    let setup = format!("{TABLES}; create table parts (like t) partition by range (id)");
+    let (mut migrator, mut writer) = migrator_and_writer(&database, &setup).await;
+    for (change, write, error) in [
+        (
+            "alter table t add check (a < 50)",
+            "update t set a = 50 where id = 1",
+            "23514: check constraint \"t_a_check\" of relation \"t\" is violated by some row [Failing row contains (1, 50, 1, {1,1}, row 1).]",
+        ),
+        (
+            "alter table t alter u set not null",
+            "update t set u = null where id = 2",
+            "[Failing row contains (2, 2, null,",
+        ),
+        (
+            "alter table t add unique (u)",
+            "update t set u = 4 where id = 3",
+            "[Key (u)=(4) is duplicated.]",
+        ),
+        (
+            "alter table t alter a type smallint",
+            "update t set a = 40000 where id = 5",
+            "22003: smallint out of range [Failing row contains (5, 40000,",
+        ),
+        (
+            "alter table bare add primary key (id)",
+            "insert into bare (id) values (6)",
+            "[Key (id)=(6) is duplicated.]",
+        ),
+        (
+            "alter table bare add foreign key (u) references p",
+            "delete from p where id = 7",
+            "Key (u)=(7) is not present",
+        ),
+        (
+            "alter table bare add foreign key (a) references t",
+            "select 1",
+            "Key (a)=(0) is not present",
+        ),
+        (
+            "alter table t add foreign key (id) references p not valid; insert into p values (7)",
+            "select 1",
+            "COMMIT",
+        ),
+        (
+            "alter table bare add foreign key (a) references p",
+            "update bare set a = -1 where id = 8",
+            "Key (a)=(-1) is not present",
+        ),
+        ("alter table bare add exclude (u with =)", "update bare set u = 9 where id = 10", "23P01"),
+        (
+            "alter table parts attach partition bare for values from (0) to (3000)",
+            "insert into bare (id) values (3000)",
+            "[Failing row contains (3000,",
+        ),
+    ] {
+        if change.contains("attach") {
+            succeeds(&mut writer, "alter table bare alter id set not null").await;
+        }
+        let begun = migrator.run(&format!("begin; {change}")).await;
+        succeeds(&mut writer, write).await;
+        let answer = begun + &migrator.run("commit").await;
+        assert!(answer.contains(error), "{change}: {answer}");
+    }
+    says(
+        &mut writer,
+        "select count(*) from pg_constraint where conrelid = 'bare'::regclass and contype <> 'n'",
+        "0",
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vector_index_finds_the_rows_that_were_written_during_its_build() {
+    let database = Database::new();
+    let setup = "create extension vector; create table v (id int primary key, e vector(2));
+        insert into v select i, array[i, 0] from generate_series(1, 500) i";
+    let (mut migrator, mut writer) = migrator_and_writer(&database, setup).await;
+    succeeds(&mut migrator, "begin; create index near on v using hnsw (e vector_l2_ops)").await;
+    succeeds(&mut writer, "delete from v where id = 1; update v set e = '[0,0]' where id = 400; insert into v values (501, '[1,0]')").await;
+    succeeds(&mut migrator, "commit; set enable_seqscan = off").await;
+    let nearest = "select id from v order by e <-> '[0,0]' limit 3";
+    says(&mut migrator, &format!("explain {nearest}"), "near").await;
+    says(&mut migrator, nearest, "400\n501\n2\n").await;
+}
