@@ -17,9 +17,9 @@ import failover
 import feeds
 import large
 import memory
+import migrations
 import mixed
 import one_node
-import online_index
 import overload
 import postgresql
 import proxies
@@ -105,7 +105,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "large": large.run,
     "backup": backup.run,
     "scale": scale_out.run,
-    "index": online_index.run,
+    "migrations": migrations.run,
     # A split by load would count as an election.
     "overload": on_new_servers(overload.run, nodes=3, flags=("--set", "range_requests_max=0")),
     "schema": schema.run,
