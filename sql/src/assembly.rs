@@ -9,6 +9,7 @@ use crate::feeds::{Feeds, upkeep};
 use crate::handoff::service::Merges;
 use crate::subscriptions::SubscriptionJob;
 use crate::subscriptions::statements::Subscriptions;
+use crate::undo::UndoSchedule;
 use core_domain::KvStore;
 use core_domain::services::Service;
 use futures::future::BoxFuture;
@@ -41,8 +42,11 @@ pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
 
 fn job_runner(server: &Arc<Server>) -> BoxFuture<'static, ()> {
     let server = Arc::downgrade(server);
-    let schedules: Vec<Box<dyn JobSchedule<Server>>> =
-        vec![Box::new(BackupSchedule), Box::new(ExpirySchedule::default())];
+    let schedules: Vec<Box<dyn JobSchedule<Server>>> = vec![
+        Box::new(BackupSchedule),
+        Box::new(ExpirySchedule::default()),
+        Box::new(UndoSchedule::default()),
+    ];
     Box::pin(Service::Jobs.task(move |tracker| run_jobs(server, &JOB_KINDS, schedules, tracker)))
 }
 

@@ -9,6 +9,7 @@
 //! backups/        backup and restore, as jobs
 //! subscriptions/  applies the streams of other servers, as jobs
 //! feeds/          replication slots and their streams
+//! undo.rs         lets go of dropped tables when their time is over
 //! change_jobs.rs  schema changes whose sessions are gone
 //! expiry/         deletes rows that have expired, as jobs
 //! handoff/        applies provisional writes to their tables, and resolves conflicts
@@ -24,6 +25,7 @@ mod expiry;
 mod feeds;
 mod handoff;
 mod subscriptions;
+mod undo;
 
 pub use assembly::start;
 pub use backup::Bucket;

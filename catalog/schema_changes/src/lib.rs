@@ -60,6 +60,7 @@ pub mod temporary;
 pub mod text_search;
 pub mod type_usage;
 pub mod types;
+pub mod undo;
 pub mod view;
 
 pub use change::{CatalogChange, CatalogNotice, CatalogUpdate, Rewrite, Validation};

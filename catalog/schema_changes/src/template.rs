@@ -37,18 +37,19 @@ pub fn has_contents(catalog: &Catalog, database: Oid) -> bool {
 }
 
 /// The objects keep their owners and privileges. As in PostgreSQL, the settings, privileges and comment of the
-/// database itself are not copied.
+/// database itself are not copied. With `past`, the template is copied as that catalog has it.
 ///
 /// # Errors
 /// 42P04 if the name is taken.
 pub fn copy_database(
     change: &mut CatalogChange,
-    template: Oid,
+    (template, past): (Oid, Option<&Arc<Catalog>>),
     (name, owner): (&str, Oid),
     finder: CallFinder,
 ) -> Result<DatabaseCopy> {
     namespace::expect_free_database(change, name)?;
-    let catalog = Arc::new(change.catalog.clone()).without_temporary();
+    let catalog =
+        past.cloned().unwrap_or_else(|| Arc::new(change.catalog.clone()).without_temporary());
     let original = catalog.database(template);
     let original = original.ok_or_else(|| SqlError::no_database(&template.to_string()))?;
     let selection =

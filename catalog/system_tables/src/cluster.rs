@@ -39,6 +39,7 @@ pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "provisional_writes" => provisional_writes,
         "events" => events,
         "jobs" => operations::jobs,
+        "recoverable" => operations::recoverable,
         "check_ranges" => operations::check_ranges,
         "encryption_keys" => operations::encryption_keys,
         "versions" => operations::versions,

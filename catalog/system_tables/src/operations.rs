@@ -1,4 +1,4 @@
-//! `shanghai.jobs`, `shanghai.versions`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
+//! `shanghai.jobs`, `shanghai.recoverable`, `shanghai.versions`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
 
 use crate::VirtualContext;
 use crate::row::{Row, time};
@@ -21,6 +21,26 @@ pub(crate) fn jobs(table: &VirtualTable, _: &Catalog, context: &VirtualContext) 
             .put("as_of", time(job.as_of))
             .put("error", job.error.as_deref())
             .put("warning", job.warning.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+pub(crate) fn recoverable(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.recoverable.iter().map(|object| {
+        Row::new(table)
+            .put("kind", object.kind)
+            .put("database_name", catalog.database(object.database).map(|own| own.name.as_str()))
+            .put("schema_name", object.schema.as_deref())
+            .put("name", &object.name)
+            .put("command", object.command)
+            .put("role_name", &object.role)
+            .put("removed_at", time(Some(object.removed_at)))
+            .put("expires_at", time(Some(object.expires_at)))
             .done()
     });
     rows.collect()

@@ -133,6 +133,10 @@ impl sql::ClusterView for View {
         self.store.engine().has_room(storage::Claim::Rows, bytes)
     }
 
+    fn is_short_of_space(&self) -> bool {
+        !self.store.engine().has_room(storage::Claim::Garbage, 0)
+    }
+
     fn cluster_version(&self) -> ClusterVersion {
         self.transport.cluster_version().clone()
     }

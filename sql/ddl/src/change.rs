@@ -1,6 +1,7 @@
 //! A DDL plan in the words of `schema_changes`.
 
 use super::{programs, role};
+use crate::undo::Past;
 use catalog::database::TRUSTED_OWNER;
 use catalog::keys::SequenceState;
 use catalog::shadowing::trust_mark;
@@ -13,19 +14,21 @@ use plan::{
     AlterDatabase, AlterRelation, AlterSchema, AlterSequence, AlterTable, CommentTarget, DdlPlan,
     LargeObjectChange, NewConstraint,
 };
+use schema_changes::restore::Selection;
 use schema_changes::role::owned;
 use schema_changes::table::index_state;
 use schema_changes::table::partition::{self, clones};
 use schema_changes::table::{
     self, column, constraint, foreign_key, inheritance, not_null, trigger,
 };
+use schema_changes::undo;
 use schema_changes::{
     CatalogChange, DatabaseCopy, DropBehavior, PrimaryKeyPlacement, TypeChange, collation,
     extension, grant, namespace, policy, publication, removal, sequence, statistics, template,
     types, view,
 };
 use sql_error::{SqlError, SqlResult};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use syntax::options::{ObjectKind, SettingValue};
 use syntax::schema::PartitionBound;
 use system_tables::constraint_row;
@@ -43,8 +46,12 @@ pub(super) struct More {
     pub warnings: Vec<SqlError>,
     /// ALTER COLUMN TYPE: table to (column name, value over the old row).
     pub conversions: HashMap<u32, Vec<(String, Expr)>>,
-    /// CREATE DATABASE of a template with contents.
+    /// UNDROP, and CREATE DATABASE of a template with contents.
     pub copy: Option<DatabaseCopy>,
+    /// UNTRUNCATE.
+    pub refills: Vec<undo::Refill>,
+    /// The OIDs that the objects had which UNDROP or UNTRUNCATE brings back.
+    pub recovered: HashSet<u32>,
     /// The rows of `pg_constraint` that an UPDATE has matched.
     pub updated_rows: usize,
     pub large_objects: Option<large_objects::Change>,
@@ -52,6 +59,7 @@ pub(super) struct More {
 
 pub(super) fn apply(
     plan: &DdlPlan,
+    past: Option<&Past>,
     change: &mut CatalogChange,
     ctx: &ExecContext,
 ) -> SqlResult<More> {
@@ -66,13 +74,14 @@ pub(super) fn apply(
             allow_connections,
             locale,
             template,
+            ..
         } => {
             let owner = owner.unwrap_or(owner_of(ctx));
             let oid = match template {
                 Some(template) => {
                     let copy = template::copy_database(
                         change,
-                        *template,
+                        (*template, past.map(|own| &own.catalog)),
                         (name, owner),
                         binder::objects_used,
                     )?;
@@ -86,6 +95,10 @@ pub(super) fn apply(
                 database.locale.clone_from(locale);
                 database.allow_connections = allow_connections.unwrap_or(true);
             })?;
+        }
+        DdlPlan::Undrop(_) | DdlPlan::Untruncate(_) => {
+            let past = past.ok_or_else(|| SqlError::internal("nothing to bring back from"))?;
+            recover(plan, past, change, &mut more, ctx)?;
         }
         DdlPlan::DropDatabase { name, if_exists, force } => {
             drop_database(name, *if_exists, *force, change, ctx)?;
@@ -300,6 +313,41 @@ pub(super) fn apply(
         }
     }
     Ok(more)
+}
+
+fn recover(
+    plan: &DdlPlan,
+    past: &Past,
+    change: &mut CatalogChange,
+    more: &mut More,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let then = &*past.catalog;
+    let DdlPlan::Undrop(selection) = plan else {
+        for table in past.tables().filter(|oid| ctx.catalog.table(*oid).is_some()) {
+            more.refills.extend(undo::untruncate(change, then, table)?);
+            more.recovered.insert(table);
+        }
+        return Ok(());
+    };
+    let (selection, is_enforced) =
+        (past.qualified(selection, ctx)?, ctx.host.rights().is_enforced());
+    let copy = undo::undrop(change, (then, &selection), is_enforced, binder::objects_used)?;
+    let container = match &selection {
+        Selection::Database { name, .. } => then.database_named(name).map(|own| own.oid),
+        Selection::Schema { name, .. } => then.schema_oid(ctx.database, name),
+        Selection::Tables { .. } | Selection::Cluster => None,
+    };
+    // A copy under another name leaves the original recoverable.
+    if !matches!(
+        selection,
+        Selection::Tables { new_name: Some(_), .. } | Selection::Database { new_name: Some(_), .. }
+    ) {
+        let tables = copy.originals.values().filter_map(|id| then.table_by_storage(*id));
+        more.recovered.extend(tables.map(|own| own.oid).chain(container));
+    }
+    more.copy = Some(copy);
+    Ok(())
 }
 
 /// The owner of what the statement creates.

@@ -4,11 +4,12 @@
 //! explain.rs       what a change would scan and rewrite
 //! events.rs        what event triggers learn of a change
 //! locks.rs         the table locks of a change; the session takes them, and its key locks (sql/session/src/ddl/schema_locks.rs)
+//! undo/            keeps what DROP and TRUNCATE remove, and finds it again
 //! online/          follows the writers of an online change
 //! steps.rs         the work on rows, as a list
 //! sequences.rs     the work on sequences
 //! change.rs        plan ─▶ CatalogChange ─▶ new catalog, work to do
-//! template.rs      copies the contents of a template database
+//! template.rs      copies the contents of a template database, and what is brought back
 //! converted.rs     copies restored tables whose values name objects by OID
 //! rewrite.rs       copies rewritten tables; pages.rs reads them ahead
 //! index_build.rs   fills new indexes; index_check.rs compares one with its table
@@ -43,6 +44,7 @@ mod sequences;
 mod sorter;
 mod steps;
 mod template;
+pub mod undo;
 
 pub use converted::convert_rows;
 pub use locks::{sources_of, tables_of, tables_reached};
@@ -63,6 +65,7 @@ use sequences::SequenceWork;
 use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
+use undo::{Loss, Past};
 
 /// What an index entry takes on disk at least.
 const ENTRY_BYTES_MIN: u64 = 8;
@@ -76,10 +79,13 @@ pub struct AtCommit {
     pub changed_sequences: Vec<u32>,
     /// Events to publish, with their descriptions.
     pub audit: Vec<(AuditKind, String)>,
+    /// The commit itself stores these.
+    pub losses: Vec<Loss>,
 }
 
 impl AtCommit {
     pub fn append(&mut self, mut other: AtCommit) {
+        self.losses.append(&mut other.losses);
         self.new_groups.append(&mut other.new_groups);
         self.changed_sequences.append(&mut other.changed_sequences);
     }
@@ -90,13 +96,16 @@ pub struct SchemaChange {
     update: CatalogUpdate,
     more: change::More,
     copies_at: Option<Timestamp>,
+    past: Option<Arc<Past>>,
+    loss: Option<Loss>,
 }
 
 impl SchemaChange {
-    /// New objects are numbered from `first_oid` on. A local plan that creates something needs `ids` instead.
+    /// New objects are numbered from `first_oid` on. A local plan that creates something needs `ids` instead. A plan that
+    /// brings something back needs the `past`.
     pub fn new(
         plan: &DdlPlan,
-        ids: Option<Arc<TemporaryIds>>,
+        (ids, past): (Option<Arc<TemporaryIds>>, Option<Arc<Past>>),
         first_oid: u32,
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
@@ -104,10 +113,10 @@ impl SchemaChange {
         if plan.is_local() {
             change.keep_in_session(ids);
         }
-        let more = change::apply(plan, &mut change, ctx)?;
+        let more = change::apply(plan, past.as_deref(), &mut change, ctx)?;
         expiry::refuse_dropped_columns(plan, &ctx.catalog, change.catalog())?;
         // ALTER TYPE has done this step by step.
-        if plan.template().is_none() && !matches!(plan, DdlPlan::AlterType { .. }) {
+        if more.copy.is_none() && !matches!(plan, DdlPlan::AlterType { .. }) {
             respell(&mut change, &ctx.catalog, ctx.database, plan.affects_definitions())?;
         }
         change.link_types()?;
@@ -120,7 +129,7 @@ impl SchemaChange {
         let update = change.finish().uncommitted(&ctx.catalog);
         expiry::check_changed(&ctx.catalog, &update.catalog)?;
         schema_changes::table::typed::check_changed(&ctx.catalog, &update.catalog)?;
-        Ok(Self { update, more, copies_at: None })
+        Ok(Self { update, more, copies_at: None, past, loss: None })
     }
 
     /// The key locks that `plan` would need with CASCADE. `before` is its catalog without temporary objects.
@@ -132,7 +141,7 @@ impl SchemaChange {
     ) -> SqlResult<SchemaLocks> {
         let mut change = begin(first_oid, ctx);
         change.always_cascade();
-        change::apply(plan, &mut change, ctx)?;
+        change::apply(plan, None, &mut change, ctx)?;
         Ok(SchemaLocks::of_change(before, &change.finish().catalog.without_temporary(), first_oid))
     }
 
@@ -223,6 +232,20 @@ impl SchemaChange {
         self.copies_at = Some(at);
     }
 
+    /// Keeps what `plan` drops or truncates, so that it can be brought back. `committed` is the catalog that others see.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub fn keep_removed(
+        &mut self,
+        plan: &DdlPlan,
+        committed: &Catalog,
+        ctx: &ExecContext,
+    ) -> SqlResult<()> {
+        self.loss = Loss::keep(plan, &mut self.update, committed, ctx)?;
+        Ok(())
+    }
+
     /// The caller holds every table that changes. With a `backlog`, writers may go on in the tables that it expects them in.
     pub async fn carry_out(
         mut self,
@@ -246,14 +269,37 @@ impl SchemaChange {
                 check_immutable(&old, &TableCode::new(table, changed)?)?;
             }
         }
-        if let Some((copy, at)) = self.more.copy.take().zip(self.copies_at) {
-            let ctx = Arc::new(ctx.with_catalog(self.catalog().clone(), &[]));
-            Box::pin(template::copy_contents(copy, at, &ctx)).await?;
+        let moved = Box::pin(self.copy_rows(ctx)).await?;
+        if let Some(loss) = &mut self.loss {
+            loss.save_sequences(ctx).await?;
         }
         if let Some(change) = &self.more.large_objects {
             Box::pin(change.carry_out(ctx)).await?;
         }
-        carry_out(self.update, &self.more, backlog, ctx).await
+        let mut done = carry_out(self.update, &self.more, backlog, ctx).await?;
+        done.changed_sequences.extend(moved);
+        done.losses.extend(self.loss);
+        Ok(done)
+    }
+
+    /// Returns the sequences whose values have changed.
+    async fn copy_rows(&mut self, ctx: &ExecContext) -> SqlResult<Vec<u32>> {
+        let (after, past) =
+            (Arc::new(ctx.with_catalog(self.catalog().clone(), &[])), self.past.as_deref());
+        if let Some(past) = past {
+            past.note_recovery(|oid| self.more.recovered.contains(&oid), ctx)?;
+        }
+        match (self.more.copy.take(), past) {
+            (Some(copy), _) => {
+                let at = match past.and_then(Past::timestamp).or(self.copies_at) {
+                    Some(at) => at,
+                    None => ctx.host.shared().kv.now().await?,
+                };
+                template::copy_contents(copy, (at, past), &ctx.catalog, &after).await
+            }
+            (None, Some(past)) => template::refill(&self.more.refills, past, &after).await,
+            (None, None) => Ok(Vec::new()),
+        }
     }
 }
 
@@ -383,7 +429,7 @@ async fn carry_out(
             backlog.follow(step);
         }
     }
-    Ok(AtCommit { new_groups: update.new_groups, changed_sequences, audit: Vec::new() })
+    Ok(AtCommit { new_groups: update.new_groups, changed_sequences, ..AtCommit::default() })
 }
 
 fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>> {

@@ -1,38 +1,60 @@
-//! Copies the rows, index entries, large objects and sequence values of a template into a new database, as they were at one timestamp.
+//! Copies the rows, index entries, large objects and sequence values of a template, or of what was dropped, as they were at one
+//! timestamp.
 //!
 //! Keys and values are copied without being decoded. The template's writers go on meanwhile.
 
 use super::code_of;
 use super::converted::convert_rows;
+use super::index_build::fill_index;
 use super::loader::insert;
+use super::undo::Past;
 use catalog::chunks::CHUNKS_INDEX;
 use catalog::keys::{SequenceState, sequence_key};
 use catalog::large_objects::Storage;
 use catalog::table::ROWS_INDEX;
+use catalog::{Catalog, IndexId, Oid};
 use core_domain::{Key, PackedRows, ReadAt, ScanOptions, Span, TableId, Timestamp};
 use executor::execution::ExecContext;
+use executor::sequence::resets::{LockedSequence, Reset};
 use executor::table_code::TableCode;
 use schema_changes::DatabaseCopy;
 use schema_changes::restore::Conversion;
+use schema_changes::undo::Refill;
 use sql_error::{SqlError, SqlResult};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The catalog of `ctx` has the new database. The template's tables had the same definitions at `at`.
+/// The catalog of `ctx` has the copies, and `before` is the one before the statement. The originals had the definitions of `past`
+/// at `at`, or else those of `before`. Returns the sequences whose values have changed.
 pub(super) async fn copy_contents(
     DatabaseCopy { originals, mut restored }: DatabaseCopy,
-    at: Timestamp,
+    (at, past): (Timestamp, Option<&Past>),
+    before: &Catalog,
     ctx: &Arc<ExecContext>,
-) -> SqlResult<()> {
-    let read_at = ReadAt::At(at);
+) -> SqlResult<Vec<Oid>> {
+    let (read_at, mut unfilled) = (ReadAt::At(at), Vec::new());
+    let converted = restored.conversions.iter().map(|own| own.from);
+    let copied = restored.tables.iter().filter_map(|oid| ctx.catalog.table(*oid));
+    for id in copied.filter(|own| !own.is_partitioned()).map(|own| own.id).chain(converted) {
+        if let Some((past, original)) = past.zip(originals.get(&id)) {
+            past.require_rows(*original, before, ctx).await?;
+        }
+    }
     for oid in &restored.tables {
         let code = code_of(*oid, ctx)?;
         // A table that needs a conversion has got other storage.
         if let Some(original) =
             originals.get(&code.table.id).filter(|_| !code.table.is_partitioned())
         {
-            copy_table(*original, &code, read_at, ctx).await?;
+            let has_entries =
+                |id: &IndexId| past.is_none_or(|own| own.has_entries(*original, *id, before));
+            let (indexes, missing): (Vec<_>, Vec<_>) =
+                code.table.secondary_indexes().map(|index| index.id).partition(has_entries);
+            copy_table(*original, &code, &indexes, read_at, ctx).await?;
+            unfilled.extend(missing.into_iter().map(|index| (code.clone(), index)));
         }
     }
+    let is_new_database = before.database(restored.database).is_none();
     if let Some(Storage(id)) = ctx.catalog.database(restored.database).map(|own| Storage::of(own))
         && let Some(original) = originals.get(&id)
     {
@@ -41,19 +63,62 @@ pub(super) async fn copy_contents(
     if let Some(table) = restored.tables.first() {
         insert(&*code_of(*table, ctx)?, PackedRows::default(), ctx).await?;
     }
+    for (code, index) in unfilled {
+        refuse_routines(&code, ctx)?;
+        fill_index(&code, index, &ctx.maintaining(code.table.oid)).await?;
+    }
     for conversion in restored.conversions {
-        refuse_routines(&*code_of(conversion.table, ctx)?, ctx)?;
+        if is_new_database {
+            refuse_routines(&*code_of(conversion.table, ctx)?, ctx)?;
+        }
         let conversion = Conversion { from: originals[&conversion.from], ..conversion };
         convert_rows(&conversion, &mut restored.identifiers, read_at, ctx).await?;
     }
     let keys: Vec<Key> = restored.sequences.iter().map(|(old, _)| sequence_key(*old)).collect();
     let states = ctx.txn.multi_get(&keys, read_at).await?;
-    for ((_, new), stored) in restored.sequences.iter().zip(states) {
+    let saved = BTreeMap::from_iter(past.map(Past::sequences).transpose()?.unwrap_or_default());
+    for ((old, new), stored) in restored.sequences.iter().zip(states) {
         let Some(sequence) = ctx.catalog.sequence(*new) else { continue };
-        let state = stored.map(|own| SequenceState::decode(&own)).transpose()?;
+        let stored = stored.map(|own| SequenceState::decode(&own)).transpose()?;
+        let state = saved.get(old).copied().or(stored);
         ctx.txn.put(sequence.key(), state.unwrap_or(SequenceState::initial(sequence)).encode())?;
     }
-    Ok(())
+    let substituted = restored.substituted_sequences.iter();
+    advance(substituted.filter_map(|(old, new)| Some((*new, *saved.get(old)?))).collect(), ctx)
+        .await
+}
+
+/// Copies the old and the present rows of truncated tables to their new storage. Returns the sequences whose values have changed.
+pub(super) async fn refill(
+    refills: &[Refill],
+    past: &Past,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<Oid>> {
+    for Refill { table, from } in refills {
+        let code = code_of(*table, ctx)?;
+        for storage in from {
+            copy_table(*storage, &code, &[], ReadAt::Latest, ctx).await?;
+            insert(&code, PackedRows::default(), ctx).await?;
+        }
+    }
+    advance(past.sequences()?, ctx).await
+}
+
+/// Moves each sequence forward to its state, unless it is there already. Returns those that have moved.
+async fn advance(states: Vec<(Oid, SequenceState)>, ctx: &ExecContext) -> SqlResult<Vec<Oid>> {
+    let mut moved = Vec::new();
+    for (oid, state) in states {
+        let Some(sequence) = ctx.catalog.sequence(oid) else { continue };
+        let locked = LockedSequence::lock(&*ctx.txn, oid, sequence.key(), ctx.wait()).await?;
+        let position = |own: SequenceState| {
+            (i128::from(own.last_value) * i128::from(sequence.increment.signum()), own.is_called)
+        };
+        // Even if the stored value is ahead, a node may hold a block of lower ones.
+        let furthest = locked.state.into_iter().chain([state]).max_by_key(|own| position(*own));
+        locked.reset(furthest.unwrap_or(state), Reset::Setval)?;
+        moved.push(oid);
+    }
+    Ok(moved)
 }
 
 /// A conversion computes generated columns and index entries anew. A routine would run in the session's database, not in the copy.
@@ -62,7 +127,7 @@ fn refuse_routines(code: &TableCode, ctx: &ExecContext) -> SqlResult<()> {
         || code.parts(&ctx.catalog)?.generated.iter().any(|(_, own)| own.calls_routine())
     {
         return Err(SqlError::unsupported(format!(
-            "copying table \"{}\", which has a column of an OID alias type and calls a routine in an index or a generated column,",
+            "copying table \"{}\", which must be indexed anew and calls a routine in an index or a generated column,",
             code.table.name
         )));
     }
@@ -91,13 +156,12 @@ async fn copy_large_objects(
 async fn copy_table(
     original: TableId,
     code: &TableCode,
+    indexes: &[IndexId],
     read_at: ReadAt,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
     let (from, to) = (Key::table_prefix(original), Key::table_prefix(code.table.id));
-    // The original may also have entries of an index that is being built.
-    let indexes =
-        code.table.secondary_indexes().map(|index| index.id).chain([ROWS_INDEX, CHUNKS_INDEX]);
+    let indexes = indexes.iter().copied().chain([ROWS_INDEX, CHUNKS_INDEX]);
     let wanted: Vec<Key> = indexes.map(|index| Key::index_prefix(original, index)).collect();
     let (mut rest, mut moved) = (Some(Span::prefix(from.clone())), to.as_slice().to_vec());
     while let Some(span) = rest {

@@ -213,7 +213,12 @@ pub fn log_of(database: Oid, catalog: &Catalog) -> Option<TableId> {
 /// For a statement that has turned the catalog of `ctx` into `after`.
 pub fn log_schema_change(plan: &DdlPlan, after: &Arc<Catalog>, ctx: &ExecContext) -> SqlResult<()> {
     let is_elsewhere = plan.is_local()
-        || matches!(plan, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. });
+        || matches!(
+            plan,
+            DdlPlan::CreateDatabase { .. }
+                | DdlPlan::DropDatabase { .. }
+                | DdlPlan::Undrop(schema_changes::restore::Selection::Database { .. })
+        );
     let Some(log) = log_of(ctx.database, &ctx.catalog).filter(|_| !is_elsewhere) else {
         return Ok(());
     };

@@ -628,6 +628,12 @@ const OWN: &[Spec] = &[
         "Traces a statement for the dashboard each time its executions have taken this long in total; 0 traces none.",
     ),
     node(
+        "undrop_retention",
+        "86400000",
+        Domain::Int { min: 0, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long dropped and truncated tables can be brought back. Zero turns that off.",
+    ),
+    node(
         "gc_retention",
         "600000",
         // Within the bits that a timestamp has for milliseconds.

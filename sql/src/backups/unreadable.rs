@@ -8,7 +8,7 @@
 //!
 //! Keys that were dropped before the last backup are not asked for.
 
-use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::dropped::{dropped_rows, dropped_span, kept_rows};
 use core_domain::history::{Export, ExportPage};
 use core_domain::{
     Key, KvStore, KvTransaction, RangeId, ReadAt, Span, StatementMode, Timestamp, TxnOptions,
@@ -99,8 +99,14 @@ async fn read_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Arc<dyn KvTransac
 /// # Errors
 /// 72000 if garbage collection has passed `at`.
 pub(super) async fn dropped_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Vec<Span>> {
-    let rows = records::scan(&*read_at(kv, at).await?, dropped_rows()).await?;
-    rows.iter().map(|(key, value)| Ok(dropped_span(key, value)?)).collect()
+    let (txn, mut spans) = (read_at(kv, at).await?, Vec::new());
+    for rows in [dropped_rows(), kept_rows()] {
+        for (key, value) in records::scan(&*txn, rows).await? {
+            spans.push(dropped_span(&key, &value)?);
+        }
+    }
+    spans.sort_by(|a, b| a.start.cmp(&b.start));
+    Ok(spans)
 }
 
 /// The keys and the qualified name of each table.

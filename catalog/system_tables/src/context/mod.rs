@@ -58,6 +58,7 @@ pub struct VirtualContext {
     pub conflicts: Vec<ConflictInfo>,
     pub events: Vec<EventInfo>,
     pub jobs: Vec<JobInfo>,
+    pub recoverable: Vec<operations::RecoverableInfo>,
     pub slots: Vec<SlotInfo>,
     /// Their connection strings have only what the role may see.
     pub subscriptions: Vec<SubscriptionInfo>,

@@ -85,3 +85,16 @@ impl RangeCheckInfo {
         }
     }
 }
+
+/// A row of `shanghai.recoverable`. Times are microseconds since 1970.
+#[derive(Clone, Debug)]
+pub struct RecoverableInfo {
+    pub kind: &'static str,
+    pub database: catalog::Oid,
+    pub schema: Option<String>,
+    pub name: String,
+    pub command: &'static str,
+    pub role: String,
+    pub removed_at: i64,
+    pub expires_at: i64,
+}

@@ -6,14 +6,14 @@
 
 use crate::census::{Census, uncovered};
 use crate::gc::collector::GarbageCollector;
-use core_domain::dropped::{dropped_rows, dropped_span};
+use core_domain::dropped::{dropped_rows, dropped_span, kept_rows};
 use core_domain::{Key, KvError, KvResult, ScanOptions, Span, StatementMode, TxnOptions};
 use replication::RangeDescriptor;
 use std::sync::Arc;
 use transactions::{RangeError, RangeRequest, RangeResponse};
 
 impl GarbageCollector {
-    /// The spans that were dropped and are not erased yet.
+    /// The spans that were dropped and are not erased yet, also those that are kept for UNDROP.
     ///
     /// # Errors
     /// The system range is unavailable.
@@ -21,13 +21,13 @@ impl GarbageCollector {
         let txn =
             self.coordinator.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement(StatementMode::Strong).await?;
-        let (mut spans, mut rest) = (Vec::new(), Some(dropped_rows()));
-        while let Some(span) = rest {
+        let (mut spans, mut rest) = (Vec::new(), vec![kept_rows(), dropped_rows()]);
+        while let Some(span) = rest.pop() {
             let page = txn.scan(&span, ScanOptions::default()).await?;
             for (key, value) in &page.rows {
                 spans.push(dropped_span(key, value)?);
             }
-            rest = page.rest;
+            rest.extend(page.rest);
         }
         Ok(spans)
     }

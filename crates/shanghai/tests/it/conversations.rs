@@ -41,6 +41,13 @@ async fn run_all(server: &Server, side: Side, scripts: Vec<PathBuf>) {
     let mut running = JoinSet::new();
     for script in &scripts {
         psql(server, &format!("CREATE DATABASE \"{}\"", name(script)));
+        // They show PostgreSQL's queue, in which no statement passes a waiting schema change.
+        if side == Side::Shanghai && name(script).contains("queue") {
+            psql(
+                server,
+                &format!("ALTER DATABASE \"{}\" SET online_schema_changes = off", name(script)),
+            );
+        }
     }
     for script in scripts {
         let (server, turns) = (server.with_database(&name(&script)), turns.clone());

@@ -6,6 +6,7 @@ use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session};
 use core_domain::fail_points::FailPoint;
+use core_domain::limits::Limit;
 use core_domain::{ConsistencyLevel, IsolationLevel};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,9 @@ pub struct Operation {
     /// The client then checks the table's index on this machine, at that level.
     #[serde(default)]
     checks_at: Option<(usize, ConsistencyLevel)>,
+    /// Outside a transaction block, so that a single statement is a job.
+    #[serde(default)]
+    is_alone: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +53,11 @@ enum Change {
     Reattach,
     Lock,
     Analyze,
+    Reindex,
+    /// A column with a volatile default, which rewrites the table.
+    Stamp,
+    /// A rewrite, an index and a constraint in one transaction.
+    Several,
 }
 
 impl Workload for Migrations {
@@ -66,6 +75,7 @@ impl Workload for Migrations {
         };
         let mut changes = vec![Index, ConcurrentIndex, Column, Check, Analyze];
         changes.extend([Trigger, Retype, Reload, Swap, Reattach, Lock]);
+        changes.extend([Change::Reindex, Change::Stamp, Change::Several]);
         let kept = dice.pick(&changes);
         changes.retain(|change| *change == kept || dice.chance(50));
         Some(Self { changes, holds: Holds::choose(dice) })
@@ -79,8 +89,14 @@ impl Workload for Migrations {
             undoes: dice.chance(35),
             hold_ms: self.holds.ms(dice),
             commits: dice.chance(90),
+            is_alone: dice.chance(25),
             checks_at: dice.chance(50).then(|| (dice.index(60), dice.pick(&CONSISTENCY_LEVELS))),
         }
+    }
+
+    fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
+        cluster.shrunk_limits.extend(dice.chance(75).then_some(Limit::OnlineChangeBytes));
+        cluster.shrunk_limits.extend(dice.chance(50).then_some(Limit::CatchUpRows));
     }
 
     fn setup(&self) -> Vec<String> {
@@ -105,7 +121,7 @@ impl Workload for Migrations {
 
 impl Operation {
     async fn perform(&self, session: &mut Session, statements: &str) -> Result<()> {
-        if self.change == Change::ConcurrentIndex {
+        if self.change == Change::ConcurrentIndex || self.is_alone && !statements.contains("LOCK") {
             return session.run(statements).await.map(drop);
         }
         let body = async |session: &mut Session| {
@@ -153,7 +169,15 @@ impl Operation {
             ),
             (Change::Lock, undoes) => format!("LOCK {name} IN {} MODE", if undoes { "SHARE" } else { "ACCESS EXCLUSIVE" }),
             (Change::Analyze, _) => format!("ANALYZE {name}"),
-            (Change::Trigger | Change::Retype | Change::Reload | Change::Swap | Change::Reattach, _) => return None,
+            (Change::Reindex, _) => format!("REINDEX TABLE {leaf}"),
+            (Change::Stamp, false) if is_replaceable => format!("ALTER TABLE {name} ADD IF NOT EXISTS stamp float8 NOT NULL DEFAULT random()"),
+            (Change::Stamp, true) => format!("ALTER TABLE {name} DROP IF EXISTS stamp"),
+            (Change::Several, _) if is_replaceable => format!(
+                "ALTER TABLE {name} ALTER spare TYPE bigint USING spare + 0; DROP INDEX IF EXISTS {leaf}_plain;
+                 CREATE INDEX {leaf}_plain ON {leaf} ({indexed}); ALTER TABLE {leaf} DROP CONSTRAINT IF EXISTS natural_id;
+                 ALTER TABLE {leaf} ADD CONSTRAINT natural_id CHECK (id >= 0)"
+            ),
+            (Change::Stamp | Change::Several | Change::Trigger | Change::Retype | Change::Reload | Change::Swap | Change::Reattach, _) => return None,
         })
     }
 }

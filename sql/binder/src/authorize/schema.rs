@@ -23,6 +23,11 @@ impl Authorizer<'_> {
                 template.map_or(Ok(()), |template| self.copy_database(template))?;
                 owner.map_or(Ok(()), |owner| self.require_member(owner))
             }
+            // They bring back the objects, privileges and rows of other roles too.
+            DdlPlan::Undrop(_) => {
+                Ok(self.rights.require_superuser("bring back dropped objects")?)
+            }
+            DdlPlan::Untruncate(_) => Ok(self.rights.require_superuser("take back a TRUNCATE")?),
             DdlPlan::DropDatabase { name, .. } => match self.catalog.database_named(name) {
                 Some(database) => self.require_owner(Securable::Database(database.oid)),
                 None => Ok(()),

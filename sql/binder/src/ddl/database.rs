@@ -19,6 +19,7 @@ pub(super) fn create_database(
     binder: &mut Binder<'_>,
     name: &Ident,
     options: &[(Ident, OptionValue)],
+    as_of: Option<std::sync::Arc<str>>,
 ) -> Result<Planned> {
     let mut owner = None;
     let mut template = None;
@@ -63,7 +64,13 @@ pub(super) fn create_database(
         }
     }
     let locale = database_locale(binder, options, template)?;
-    let template = template_with_contents(binder, template, locale.as_ref())?;
+    let named = template.and_then(|name| binder.context.catalog.database_named(name));
+    let mut template = template_with_contents(binder, template, locale.as_ref())?;
+    if as_of.is_some() {
+        // It may have had contents then.
+        let missing = || SqlError::syntax("AS OF SYSTEM TIME needs a TEMPLATE");
+        template = Some(named.ok_or_else(missing)?.oid);
+    }
     let name = name.name.clone();
     let plan = DdlPlan::CreateDatabase {
         name,
@@ -73,6 +80,7 @@ pub(super) fn create_database(
         allow_connections,
         locale,
         template,
+        as_of,
     };
     Ok(ddl(plan, "CREATE DATABASE"))
 }

@@ -63,7 +63,9 @@ use view::{allow_check_option, bind_refresh, new_view};
 
 pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Planned> {
     match stmt {
-        Stmt::CreateDatabase { name, options } => create_database(binder, name, options),
+        Stmt::CreateDatabase { name, options, as_of } => {
+            create_database(binder, name, options, as_of.clone())
+        }
         Stmt::AlterDatabase { name, action } => alter_database(binder, name, action),
         Stmt::DropDatabase { name, if_exists, force } => {
             let name = name.name.clone();
@@ -124,6 +126,9 @@ pub(crate) fn ddl_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Plan
                 *only_checks,
                 *concurrently,
             )
+        }
+        Stmt::Untruncate(name) => {
+            Ok(ddl(DdlPlan::Untruncate(target_table(binder, name)?.oid), "UNTRUNCATE"))
         }
         Stmt::Truncate { tables, restart_identity, cascade } => {
             let oids: Vec<Oid> =

@@ -1,9 +1,9 @@
 //! The statements about backups and jobs: their tags and columns. Names in a backup are looked up by the job.
 
-use crate::planned::planned;
+use crate::planned::{ddl, planned};
 use crate::state::Binder;
 use datum::{ColumnType, SqlType};
-use plan::{JobPlan, OutColumn, Plan, Planned, Tag};
+use plan::{DdlPlan, JobPlan, OutColumn, Plan, Planned, Tag};
 use schema_changes::restore::{Selection, TableName};
 use syntax::Result;
 use syntax::ast::{JobStmt, ObjectName, RestoreStmt, RestoreTarget};
@@ -65,13 +65,25 @@ pub(super) fn job(plan: JobPlan) -> Planned {
 }
 
 pub(super) fn bind_restore(binder: &Binder<'_>, statement: &RestoreStmt) -> Result<Planned> {
+    let selection = selection_of(binder, &statement.target, statement.cascade)?;
+    let RestoreStmt { url, as_of, is_detached, .. } = statement.clone();
+    Ok(job(JobPlan::Restore { selection, url, as_of, is_detached }))
+}
+
+/// Tables come back with all that a DROP ... CASCADE has taken, unless one gets another name.
+pub(super) fn bind_undrop(binder: &Binder<'_>, target: &RestoreTarget) -> Result<Planned> {
+    let selection = selection_of(binder, target, matches!(target, RestoreTarget::Tables(_, None)))?;
+    Ok(ddl(DdlPlan::Undrop(selection), "UNDROP"))
+}
+
+fn selection_of(binder: &Binder<'_>, target: &RestoreTarget, cascade: bool) -> Result<Selection> {
     let own = binder.context.catalog.database(binder.context.database).map_or("", |own| &own.name);
     let table_name = |name: &ObjectName| TableName {
         database: name.database().unwrap_or(own).to_owned(),
         schema: name.schema().map(str::to_owned),
         name: name.name().to_owned(),
     };
-    let selection = match &statement.target {
+    Ok(match target {
         RestoreTarget::Cluster => Selection::Cluster,
         RestoreTarget::Database(name, new_name) => Selection::Database {
             name: name.name.clone(),
@@ -85,10 +97,8 @@ pub(super) fn bind_restore(binder: &Binder<'_>, statement: &RestoreStmt) -> Resu
             Selection::Tables {
                 names: names.iter().map(table_name).collect(),
                 new_name: new_name.as_ref().map(table_name),
-                cascade: statement.cascade,
+                cascade,
             }
         }
-    };
-    let RestoreStmt { url, as_of, is_detached, .. } = statement.clone();
-    Ok(job(JobPlan::Restore { selection, url, as_of, is_detached }))
+    })
 }

@@ -112,6 +112,7 @@ pub(super) fn session_statement(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<
             action: syntax::options::SubscriptionAction::Owner(resolve_role(binder, role)?),
             options: Vec::new(),
         }),
+        Stmt::Undrop(target) => super::jobs::bind_undrop(binder, target)?,
         Stmt::Restore(statement) => bind_restore(binder, statement)?,
         _ => return bind_maintenance(binder, stmt),
     }))

@@ -33,7 +33,12 @@ pub enum DdlPlan {
         locale: Option<catalog::collation::Locale>,
         /// The database to copy, if it has contents.
         template: Option<Oid>,
+        /// The time at which it is copied, if that is not now.
+        as_of: Option<std::sync::Arc<str>>,
     },
+    Undrop(schema_changes::restore::Selection),
+    /// Takes back the last TRUNCATE of this table.
+    Untruncate(Oid),
     /// `database` is `None` after IF EXISTS found nothing.
     DropDatabase {
         name: String,

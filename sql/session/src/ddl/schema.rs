@@ -376,6 +376,7 @@ fn refuse_in_block(session: &Session, plan: &DdlPlan) -> SqlResult<()> {
     let what = match plan {
         DdlPlan::CreateDatabase { .. } => "CREATE DATABASE",
         DdlPlan::DropDatabase { .. } => "DROP DATABASE",
+        DdlPlan::Undrop(_) => "UNDROP",
         DdlPlan::CreateIndex { concurrently: true, .. } => "CREATE INDEX CONCURRENTLY",
         DdlPlan::Drop { concurrently: true, .. } => "DROP INDEX CONCURRENTLY",
         _ => return Ok(()),

@@ -20,12 +20,13 @@ use crate::server::{Server, catalog_commit};
 use crate::state::Session;
 use crate::state::transaction::{Block, Transaction};
 use crate::transaction::begin::{self, snapshot_schema};
-use crate::transaction::{commit_check, lock_table, settle, two_phase};
+use crate::transaction::{commit_check, lock_table, past, settle, two_phase};
 use catalog::{Catalog, difference};
 use core_domain::time::cluster_micros;
 use core_domain::{Feature, KvTransaction, LockMode, StatementMode, Timestamp};
 use datum::Datum;
 use ddl::SchemaChange;
+use ddl::undo::Past;
 use executor::execution::ExecContext;
 use locks::changed_despite_lock;
 use plan::{DdlPlan, Plan};
@@ -241,7 +242,9 @@ async fn lock_change(
         true => Some(session.server.temporary_ids().await?),
         false => None,
     };
-    let work_out = |first_oid| SchemaChange::new(statement, ids.clone(), first_oid, ctx);
+    let past = Box::pin(find_past(session, begun)).await?.map(Arc::new);
+    let work_out =
+        |first_oid| SchemaChange::new(statement, (ids.clone(), past.clone()), first_oid, ctx);
     let Some(base) = &begun.base else {
         hold_directly(session, statement, &named, ctx).await?;
         let (change, keys) = (work_out(ctx.catalog.next_oid())?, SchemaLocks::default());
@@ -322,11 +325,14 @@ async fn lock_change(
             change = work_out(first)?;
         }
     }
-    if let Some(template) = statement.template() {
+    if let Some(template) = statement.template().filter(|_| past.is_none()) {
         let Some(at) = session.txn.unchanged_until(&session.server, template, base).await? else {
             return Ok(None);
         };
         change.copy_as_of(at);
+    }
+    if !session.server.undrop_retention().is_zero() {
+        change.keep_removed(statement, base.committed(), ctx)?;
     }
     // A source of the statement may have made the transaction settle, in which case it was planned again.
     let is_online = later.is_some();
@@ -334,6 +340,19 @@ async fn lock_change(
         online::note_deferred(session, later, base.committed(), ctx);
     }
     Ok(Some(LockedChange { change, named, keys, is_online }))
+}
+
+/// The earlier state that the statement copies from, if it does.
+async fn find_past(session: &Session, begun: &BegunDdl) -> SqlResult<Option<Past>> {
+    match (begun.statement()?, &begun.base) {
+        (DdlPlan::CreateDatabase { template: Some(template), as_of: Some(text), .. }, _) => {
+            let at = past::moment(session, text).await?;
+            let catalog = session.server.catalog.at(at).await?;
+            Past::of_template(*template, at, catalog, &begun.ctx).await.map(Some)
+        }
+        (statement, Some(base)) => Past::of_removal(statement, base.committed(), &begun.ctx).await,
+        (_, None) => Ok(None),
+    }
 }
 
 async fn hold_directly(

@@ -71,6 +71,23 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        // They are of all databases, so only monitoring roles see them.
+        let recoverable = match table.name {
+            "recoverable"
+                if self
+                    .scope
+                    .authority
+                    .rights
+                    .inherits(catalog::builtin::roles::READ_ALL_STATS) =>
+            {
+                ddl::undo::list(
+                    &*ctx.txn,
+                    self.server.settings.current().duration("undrop_retention"),
+                )
+                .await?
+            }
+            _ => Vec::new(),
+        };
         let prepared_transactions = match table.name {
             "pg_prepared_xacts" => self.prepared_transactions().await?,
             _ => Vec::new(),
@@ -165,6 +182,7 @@ impl Facts {
             prepared_transactions,
             events,
             jobs,
+            recoverable,
             slots,
             subscriptions,
             range_checks,

@@ -65,6 +65,7 @@ impl Server {
                 SchemaLocks::of_change(&newest, &update.catalog, newest.next_oid()).without(&held);
             if missing.is_empty() {
                 records::write(txn, std::mem::take(&mut update.writes))?;
+                ddl::undo::record_commit(txn, (&newest, &update.catalog), &[]).await?;
                 update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
                 return Ok((update, result));
             }

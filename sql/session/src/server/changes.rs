@@ -1,10 +1,11 @@
-//! What the nodes tell each other of schema changes: their progress, and whether there is disk space for one.
+//! What schema changes need of their node and the others: progress reports, and disk space.
 
 use super::Server;
 use super::peers::{Question, Unheard};
 use core_domain::{Feature, Span};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
+use std::time::Duration;
 use system_tables::ChangeProgress;
 
 impl Server {
@@ -19,6 +20,16 @@ impl Server {
     pub(crate) async fn changes_of_all(&self) -> (HashMap<i32, ChangeProgress>, Unheard) {
         let (reports, unheard) = self.ask_all::<HashMap<_, _>>(&Question::Changes).await;
         (reports.into_iter().flatten().chain(self.changes()).collect(), unheard)
+    }
+
+    /// How long dropped tables are kept, as far as this node has a say. Zero while its disk is nearly full.
+    pub fn undrop_retention(&self) -> Duration {
+        match self.require_feature(Feature::Undrop).is_err()
+            || self.config.cluster_view.is_short_of_space()
+        {
+            true => Duration::ZERO,
+            false => self.settings.current().duration("undrop_retention"),
+        }
     }
 
     /// As [`Question::RoomForCopies`] is answered.

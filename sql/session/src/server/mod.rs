@@ -204,6 +204,11 @@ pub trait ClusterView: Send + Sync {
         true
     }
 
+    /// Whether this node's disk is so full that it removes garbage at once.
+    fn is_short_of_space(&self) -> bool {
+        false
+    }
+
     /// Tells which messages and records all nodes understand.
     fn cluster_version(&self) -> core_domain::ClusterVersion {
         core_domain::ClusterVersion::default()

@@ -70,7 +70,12 @@ fn runs_alone(plan: &Plan) -> bool {
     match plan {
         Plan::Ddl(ddl) => {
             ddl.is_concurrent()
-                || matches!(**ddl, DdlPlan::CreateDatabase { .. } | DdlPlan::DropDatabase { .. })
+                || matches!(
+                    **ddl,
+                    DdlPlan::CreateDatabase { .. }
+                        | DdlPlan::DropDatabase { .. }
+                        | DdlPlan::Undrop(_)
+                )
         }
         Plan::Job(job) => !matches!(**job, JobPlan::ShowBackups { .. }),
         Plan::DeclareCursor(cursor) => !cursor.hold,

@@ -28,7 +28,7 @@ mod idle;
 pub(crate) mod lock_table;
 pub(crate) mod lost_race;
 pub(crate) mod notifications;
-mod past;
+pub(crate) mod past;
 mod provisional;
 pub(crate) mod recent;
 mod sequence_checks;

@@ -103,7 +103,7 @@ pub(super) async fn begin_past(
 }
 
 /// The oracle timestamp that `text` means now.
-async fn moment(session: &Session, text: &str) -> SqlResult<Timestamp> {
+pub(crate) async fn moment(session: &Session, text: &str) -> SqlResult<Timestamp> {
     let named = moments::parse_past(&session.effective, text.trim_blanks())?;
     // What replicas here can answer must not need the oracle.
     if let Some((drawn, ago)) = session.server.kv.last_allocated() {

@@ -128,7 +128,11 @@ pub enum Stmt {
     CreateDatabase {
         name: Ident,
         options: Vec<(Ident, OptionValue)>,
+        /// The time at which the template is copied.
+        as_of: Option<std::sync::Arc<str>>,
     },
+    Undrop(super::RestoreTarget),
+    Untruncate(ObjectName),
     AlterDatabase {
         name: Ident,
         action: AlterDatabaseAction,

@@ -497,12 +497,13 @@ impl Parser<'_> {
         let name = self.name()?;
         self.accept_word("with");
         let options = self.database_options()?;
-        Ok(Stmt::CreateDatabase { name, options })
+        let as_of = self.as_of_system_time()?.map(|(time, _)| time);
+        Ok(Stmt::CreateDatabase { name, options, as_of })
     }
 
     pub(super) fn database_options(&mut self) -> Result<Vec<(Ident, OptionValue)>> {
         let mut options = Vec::new();
-        while matches!(self.peek(), Tok::Word(_)) {
+        while matches!(self.peek(), Tok::Word(_)) && !self.at_word("as") {
             let mut name = self.label()?;
             if name.name == "connection" && self.accept_word("limit") {
                 name.name = "connection_limit".to_string();

@@ -32,27 +32,14 @@ impl Parser<'_> {
 
     pub(super) fn restore(&mut self) -> Result<Stmt> {
         self.expect_word("restore")?;
-        let mut target = match self.accept_one_of(&["cluster", "database", "schema", "table"]) {
-            Some(0) => RestoreTarget::Cluster,
-            Some(1) => RestoreTarget::Database(self.name()?, None),
-            Some(2) => RestoreTarget::Schema(self.name()?),
-            Some(_) => RestoreTarget::Tables(self.object_names()?, None),
-            None => return Err(self.unexpected()),
+        let mut target = match self.accept_word("cluster") {
+            true => RestoreTarget::Cluster,
+            false => self.restored_objects()?,
         };
         self.expect_word("from")?;
         let url = self.string()?;
         let mut as_of = self.as_of_system_time()?;
-        match &mut target {
-            RestoreTarget::Database(_, new_name) if self.accept_word("as") => {
-                *new_name = Some(self.name()?)
-            }
-            RestoreTarget::Tables(names, new_name)
-                if names.len() == 1 && self.accept_word("as") =>
-            {
-                *new_name = Some(self.object_name()?)
-            }
-            _ => {}
-        }
+        self.new_name_of(&mut target)?;
         if as_of.is_none() {
             as_of = self.as_of_system_time()?;
         }
@@ -66,6 +53,42 @@ impl Parser<'_> {
             cascade,
             is_detached,
         })))
+    }
+
+    pub(super) fn undrop(&mut self) -> Result<Stmt> {
+        self.expect_word("undrop")?;
+        let mut target = self.restored_objects()?;
+        self.new_name_of(&mut target).map(|()| Stmt::Undrop(target))
+    }
+
+    pub(super) fn untruncate(&mut self) -> Result<Stmt> {
+        self.expect_word("untruncate")?;
+        self.accept_word("table");
+        self.object_name().map(Stmt::Untruncate)
+    }
+
+    fn restored_objects(&mut self) -> Result<RestoreTarget> {
+        Ok(match self.accept_one_of(&["database", "schema", "table"]) {
+            Some(0) => RestoreTarget::Database(self.name()?, None),
+            Some(1) => RestoreTarget::Schema(self.name()?),
+            Some(_) => RestoreTarget::Tables(self.object_names()?, None),
+            None => return Err(self.unexpected()),
+        })
+    }
+
+    fn new_name_of(&mut self, target: &mut RestoreTarget) -> Result<()> {
+        match target {
+            RestoreTarget::Database(_, new_name) if self.accept_word("as") => {
+                *new_name = Some(self.name()?)
+            }
+            RestoreTarget::Tables(names, new_name)
+                if names.len() == 1 && self.accept_word("as") =>
+            {
+                *new_name = Some(self.object_name()?)
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// After SHOW BACKUPS IN.

@@ -49,6 +49,8 @@ impl Parser<'_> {
             "grant" | "revoke" => self.grant(),
             "backup" => self.backup(),
             "restore" => self.restore(),
+            "undrop" => self.undrop(),
+            "untruncate" => self.untruncate(),
             "cancel" => self.cancel_job(),
             "call" => self.call_statement(),
             "do" => self.do_statement(),
