@@ -6,7 +6,7 @@ use crate::descriptor::statistics_object::StatisticsObject;
 use crate::snapshot::references::{self, Reference};
 use crate::{Catalog, ColumnId, Oid, TableDescriptor};
 use core_domain::{TableId, Timestamp};
-use datum::{ColumnType, Datum};
+use datum::{ColumnType, Datum, SqlType};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +70,7 @@ pub struct Analysis {
 }
 
 impl Analysis {
-    /// The statistics without the columns that `table` has dropped, or given another type, since, and without their groups.
+    /// The statistics without the columns that `table` has dropped, or given another type than a wider integer, since, and without their groups.
     pub fn valid_for(&self, table: &TableDescriptor) -> Arc<TableStatistics> {
         let columns = self.statistics.columns.iter().zip(&self.types);
         let is_valid = |(column, ty): &(&ColumnStatistics, &ColumnType)| {
@@ -81,10 +81,36 @@ impl Analysis {
         if columns.clone().all(|column| is_valid(&column)) {
             return self.statistics.clone();
         }
-        let columns: Vec<_> = columns.filter(is_valid).map(|(column, _)| column.clone()).collect();
+        // The values of an integer column that has become wider are converted.
+        let widened = |id: ColumnId, value: &Datum| match (&table.column(id)?.ty.ty, value) {
+            (SqlType::Int4, Datum::Int2(value)) => Some(Datum::Int4((*value).into())),
+            (SqlType::Int8, Datum::Int2(_) | Datum::Int4(_)) => value.as_i64().map(Datum::Int8),
+            _ => None,
+        };
+        let convert = |id: ColumnId, value: &mut Datum| widened(id, value).map(|new| *value = new);
+        let is_wider = |(column, ty): &(&ColumnStatistics, &ColumnType)| {
+            let now = table.column(column.column).map(|now| &now.ty.ty);
+            matches!(
+                (&ty.ty, now),
+                (SqlType::Int2, Some(SqlType::Int4))
+                    | (SqlType::Int2 | SqlType::Int4, Some(SqlType::Int8))
+            )
+        };
+        let columns = columns.filter(|own| is_valid(own) || is_wider(own));
+        let mut columns: Vec<_> = columns.map(|(column, _)| column.clone()).collect();
+        for own in &mut columns {
+            for value in own.common.iter_mut().map(|(value, _)| value).chain(&mut own.histogram) {
+                convert(own.column, value);
+            }
+        }
         let is_kept = |id: &ColumnId| columns.iter().any(|own| own.column == *id);
         let groups = self.statistics.groups.iter().filter(|own| own.columns.iter().all(is_kept));
-        let groups = groups.cloned().collect();
+        let mut groups: Vec<_> = groups.cloned().collect();
+        for group in &mut groups {
+            for (values, _) in &mut group.common {
+                group.columns.iter().zip(values).for_each(|(id, value)| _ = convert(*id, value));
+            }
+        }
         Arc::new(TableStatistics { rows: self.statistics.rows, columns, groups })
     }
 }

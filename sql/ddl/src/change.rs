@@ -1,6 +1,7 @@
 //! A DDL plan in the words of `schema_changes`.
 
-use super::{programs, role};
+use super::programs::{self, behavior, stored_value};
+use super::role;
 use crate::undo::Past;
 use catalog::database::TRUSTED_OWNER;
 use catalog::keys::SequenceState;
@@ -23,9 +24,8 @@ use schema_changes::table::{
 };
 use schema_changes::undo;
 use schema_changes::{
-    CatalogChange, DatabaseCopy, DropBehavior, PrimaryKeyPlacement, TypeChange, collation,
-    extension, grant, namespace, policy, publication, removal, sequence, statistics, template,
-    types, view,
+    CatalogChange, DatabaseCopy, PrimaryKeyPlacement, TypeChange, collation, extension, grant,
+    namespace, policy, publication, removal, sequence, statistics, template, types, view,
 };
 use sql_error::{SqlError, SqlResult};
 use std::collections::{HashMap, HashSet};
@@ -407,10 +407,6 @@ fn convert_partitions(table: u32, catalog: &Catalog, more: &mut More) {
     }
 }
 
-pub(super) fn behavior(cascade: bool) -> DropBehavior {
-    if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict }
-}
-
 fn changed_temporary_schema() -> SqlError {
     SqlError::unsupported("altering or dropping the temporary schema")
         .with_hint("DISCARD TEMP drops all temporary relations.")
@@ -473,7 +469,7 @@ fn alter_type(
         change.link_types()?;
         let before = change.catalog().clone();
         steps.iter().try_for_each(|own| types::alter_type(change, ty, own))?;
-        super::respell(
+        crate::definitions::respell(
             change,
             &before,
             ctx.database,
@@ -700,25 +696,6 @@ fn alter_settings(
     let name = settings::Settings::canonical_name(name);
     namespace::set_setting(change, database, role, &name, value);
     Ok(())
-}
-
-/// The checked value of a setting for a role, a database or a routine. `None` for DEFAULT.
-pub(super) fn stored_value(
-    name: &str,
-    value: &SettingValue,
-    ctx: &ExecContext,
-) -> SqlResult<Option<String>> {
-    let SettingValue::Values(values) = value else { return Ok(None) };
-    if settings::is_causal_token(name) {
-        return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
-    }
-    let text = settings::join_values(name, values);
-    let (_, value) = ctx.host.settings().lock().check(name, &text)?;
-    let setting = settings::registry::position(name);
-    if let Some(warning) = setting.and_then(|at| settings::ignored(at, &value)) {
-        ctx.host.warn_once(&warning);
-    }
-    Ok(Some(value))
 }
 
 fn alter_placement(

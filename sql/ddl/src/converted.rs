@@ -1,7 +1,8 @@
 //! Copies the rows of a restored table to its final storage, with the OIDs that their `reg*` values have here.
 
+use super::definitions::code_of;
+use super::index_build;
 use super::loader::insert;
-use super::{code_of, index_build};
 use catalog::TableDescriptor;
 use core_domain::{Key, ReadAt};
 use executor::access::Cursor;

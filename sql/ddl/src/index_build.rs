@@ -9,7 +9,7 @@ use executor::access::Cursor;
 use executor::execution::{ExecContext, cut_span, readers_max};
 use executor::hits::Hit;
 use executor::table_code::{IndexCode, TableCode};
-use executor::vector_index;
+use executor::vector_build;
 use executor::write::exclusion;
 use expr::{EvalContext, Needs};
 use parking_lot::Mutex;
@@ -38,7 +38,7 @@ pub(super) async fn fill_index(
 ) -> SqlResult<()> {
     let own = code.index(index)?;
     if own.vector.is_some() {
-        return Box::pin(vector_index::build(code, index, ctx)).await;
+        return Box::pin(vector_build::build(code, index, ctx)).await;
     }
     // Routines run one at a time, in the statement's own task.
     let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };

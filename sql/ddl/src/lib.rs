@@ -15,6 +15,7 @@
 //! index_build.rs   fills new indexes; index_check.rs compares one with its table
 //! row_test.rs      tests rows against new constraints
 //! sorter.rs        sorts keys, with spill files; loader.rs writes them
+//! definitions.rs   checks and renews stored SQL text
 //! programs.rs      routines, triggers and policies
 //! search_users.rs  the indexes that a changed text search object makes stale
 //! role.rs          roles: passwords as SCRAM verifiers
@@ -26,6 +27,7 @@
 
 mod change;
 mod converted;
+mod definitions;
 pub mod events;
 mod expiry;
 mod explain;
@@ -47,6 +49,7 @@ mod template;
 pub mod undo;
 
 pub use converted::convert_rows;
+pub use definitions::{check_texts, digest, respell};
 pub use locks::{sources_of, tables_of, tables_reached};
 pub use online::Backlog;
 pub use search_users::stale_indexes;
@@ -54,13 +57,14 @@ pub use steps::validate;
 
 use catalog::keys::SequenceState;
 use catalog::temporary::{TemporaryIds, is_temporary};
-use catalog::{Catalog, ConstraintKind, ObjectKey, TableDescriptor, difference};
+use catalog::{Catalog, ConstraintKind, ObjectKey, difference};
 use core_domain::{AuditKind, Feature, Key, Span, Timestamp};
+use definitions::check_immutable;
 use executor::execution::ExecContext;
-use executor::table_code::{IndexCode, TableCode};
+use executor::table_code::TableCode;
 use plan::DdlPlan;
 use schema_changes::private::SchemaLocks;
-use schema_changes::{CatalogChange, CatalogUpdate, Validation, respell, temporary};
+use schema_changes::{CatalogChange, CatalogUpdate, Validation, temporary};
 use sequences::SequenceWork;
 use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
@@ -322,63 +326,6 @@ fn in_progress(message: String, index: &str) -> SqlError {
         )
 }
 
-/// Prints the definitions anew that would no longer mean what they meant in `before`.
-///
-/// # Errors
-/// 0A000 if one no longer binds. The others are renewed all the same.
-pub fn respell(
-    change: &mut CatalogChange,
-    before: &Catalog,
-    database: u32,
-    renames: bool,
-) -> SqlResult<()> {
-    respell::respell_definitions(
-        change,
-        before,
-        renames,
-        |definition, after| binder::respell_definition(before, after, database, definition),
-        |definition, after| binder::check_definition(after, database, definition).is_ok(),
-    )
-}
-
-/// # Errors
-/// 42P17 if a column's new type makes an indexed expression or predicate depend on the session.
-fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()> {
-    let is_immutable = |index: &IndexCode| {
-        index.predicate.iter().chain(&index.expressions).all(expr::Expr::counts_as_immutable)
-    };
-    let was_immutable = |oid| {
-        old.indexes.iter().chain(&old.inverted).any(|own| own.index.oid == oid && is_immutable(own))
-    };
-    match new
-        .indexes
-        .iter()
-        .chain(&new.inverted)
-        .any(|own| !is_immutable(own) && was_immutable(own.index.oid))
-    {
-        true => Err(SqlError::new(
-            sqlstate::INVALID_OBJECT_DEFINITION,
-            "functions in index expression must be marked IMMUTABLE",
-        )),
-        false => Ok(()),
-    }
-}
-
-/// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
-pub fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
-    let code = TableCode::new(table, catalog)?;
-    // The transactions that maintain such an index have no session.
-    if let Some(own) = code.inverted.iter().find(|own| own.vector.is_some() && own.calls_routine())
-    {
-        let error = SqlError::unsupported(format!(
-            "calling a routine in vector index \"{}\"",
-            own.index.name
-        ));
-        return Err(error.with_hint("Index a stored generated column instead."));
-    }
-    code.parts(catalog).map(drop)
-}
-
 /// Does the work on data.
 async fn carry_out(
     update: CatalogUpdate,
@@ -430,16 +377,4 @@ async fn carry_out(
         }
     }
     Ok(AtCommit { new_groups: update.new_groups, changed_sequences, ..AtCommit::default() })
-}
-
-fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>> {
-    let table = ctx.catalog.table(table).ok_or_else(|| {
-        SqlError::internal(format!("table {table} is not in its own new catalog"))
-    })?;
-    ctx.code(table)
-}
-
-/// Differs once the definition of `table` has changed.
-pub fn digest(table: &TableDescriptor) -> Vec<u8> {
-    <sha2::Sha256 as sha2::Digest>::digest(core_domain::record::encode(table)).to_vec()
 }

@@ -1,15 +1,16 @@
 //! Changes of routines, triggers and policies in the words of `schema_changes`.
 
-use super::change::{behavior, stored_value};
 use catalog::Oid;
 use catalog::routine::RoutineDescriptor;
 use executor::execution::ExecContext;
 use plan::{AlterRoutine, PolicyChange, RoutineChange, TriggerChange};
+use schema_changes::DropBehavior;
 use schema_changes::table::trigger;
 use schema_changes::{CatalogChange, policy, removal, routine};
 use settings::Settings;
 use sql_error::{SqlError, SqlResult};
 use syntax::options::RoutineOption;
+use syntax::options::SettingValue;
 
 /// Returns the routine that was created or replaced, unless it is an operator or a cast.
 pub(super) fn change_routine(
@@ -127,4 +128,27 @@ fn set(
         (_, None) => routine.settings.retain(|(own, _)| *own != name),
     }
     Ok(())
+}
+
+pub(super) fn behavior(cascade: bool) -> DropBehavior {
+    if cascade { DropBehavior::Cascade } else { DropBehavior::Restrict }
+}
+
+/// The checked value of a setting for a role, a database or a routine. `None` for DEFAULT.
+pub(super) fn stored_value(
+    name: &str,
+    value: &SettingValue,
+    ctx: &ExecContext,
+) -> SqlResult<Option<String>> {
+    let SettingValue::Values(values) = value else { return Ok(None) };
+    if settings::is_causal_token(name) {
+        return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
+    }
+    let text = settings::join_values(name, values);
+    let (_, value) = ctx.host.settings().lock().check(name, &text)?;
+    let setting = settings::registry::position(name);
+    if let Some(warning) = setting.and_then(|at| settings::ignored(at, &value)) {
+        ctx.host.warn_once(&warning);
+    }
+    Ok(Some(value))
 }

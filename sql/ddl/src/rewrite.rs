@@ -5,7 +5,7 @@
 
 mod converter;
 
-use crate::code_of;
+use crate::definitions::code_of;
 use crate::loader::Loader;
 use crate::pages::Pages;
 use crate::sorter::Sorter;

@@ -1,9 +1,10 @@
 //! A schema change's work on rows, as a list of steps. Each step works on all rows once. In an online change it then follows
 //! what writers commit (`online/`).
 
+use crate::definitions::code_of;
 use crate::rewrite::Rewriting;
 use crate::row_test::RowTest;
-use crate::{code_of, index_build, index_check};
+use crate::{index_build, index_check};
 use catalog::{Catalog, ConstraintKind, IndexId, Oid, TableDescriptor};
 use executor::execution::ExecContext;
 use executor::table_code::TableCode;

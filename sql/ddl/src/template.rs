@@ -3,8 +3,8 @@
 //!
 //! Keys and values are copied without being decoded. The template's writers go on meanwhile.
 
-use super::code_of;
 use super::converted::convert_rows;
+use super::definitions::code_of;
 use super::index_build::fill_index;
 use super::loader::insert;
 use super::undo::Past;

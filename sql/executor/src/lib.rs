@@ -4,6 +4,7 @@
 //! Statements
 //!   statement          the entry, and what a statement answers
 //!   copy, explain, analyze
+//!   vector_build       the tree of a new vector index
 //!   fill               the rows of CREATE TABLE AS
 //!   parts              queries that lock their rows as the client fetches them
 //!   dispatch           hands a query or a write to the executor for its kind
@@ -91,6 +92,7 @@ pub mod suspended;
 pub mod table_code;
 mod unseen;
 mod usage;
+pub mod vector_build;
 pub mod vector_index;
 pub mod vector_queue;
 pub mod write;

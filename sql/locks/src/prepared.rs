@@ -11,6 +11,7 @@
 
 use crate::client::Client;
 use core_domain::prepared::names_span;
+use core_domain::services::{Blocker, Tracker};
 use core_domain::{KvStore, StatementMode, TxnId, TxnOptions, record};
 use serde::{Deserialize, Serialize};
 use sql_base::limits::Limits;
@@ -73,10 +74,39 @@ pub async fn outwait(
     limits: Limits,
     may_wait: bool,
 ) -> SqlResult<bool> {
+    wait(kv, locks, (core, limits), may_wait, None).await
+}
+
+/// The same before the caller takes `locks`, so that it need not wait with them held. `tracker` learns what is in the way.
+///
+/// # Errors
+/// What ends a lock wait.
+pub async fn outwait_ahead(
+    kv: &dyn KvStore,
+    locks: &[TableLock],
+    client: (&dyn Client, Limits),
+    tracker: Option<&Tracker>,
+) -> SqlResult<()> {
+    wait(kv, locks, client, true, tracker).await.map(drop)
+}
+
+async fn wait(
+    kv: &dyn KvStore,
+    locks: &[TableLock],
+    (core, limits): (&dyn Client, Limits),
+    may_wait: bool,
+    tracker: Option<&Tracker>,
+) -> SqlResult<bool> {
     if !locks.iter().any(|(_, mode)| mode.keeps_writers_out()) {
         return Ok(true);
     }
-    let is_in_the_way = |held: &PreparedTransaction| locks.iter().any(|lock| held.blocks(*lock));
+    let is_in_the_way = |held: &PreparedTransaction| {
+        let blocks = locks.iter().any(|lock| held.blocks(*lock));
+        if let Some(tracker) = tracker.filter(|_| blocks) {
+            tracker.blocked_by(Blocker::PreparedTransaction(held.txn));
+        }
+        blocks
+    };
     // One read is no wait for a lock, however short `lock_timeout` is.
     let listed = tokio::select! {
         biased;

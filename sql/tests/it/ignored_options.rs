@@ -26,7 +26,6 @@ async fn an_option_without_effect_is_named_in_one_warning() {
         ("alter table t alter s set storage external", "STORAGE"),
         ("alter table t alter s set (n_distinct = 5)", "column option \"n_distinct\""),
         ("vacuum full t", "VACUUM FULL"),
-        ("reindex table concurrently t", "CONCURRENTLY"),
         ("cluster t using t_pkey", "CLUSTER"),
         ("explain (buffers) select 1", "EXPLAIN option \"buffers\""),
         ("set work_mem = '1GB'", "parameter \"work_mem\""),

@@ -96,6 +96,8 @@ async fn stored_rows(db: &Database) -> usize {
 
 /// The store lets go of what nobody can read any more; what it has of rows then.
 async fn collected(db: &Database) -> usize {
+    db.connect().await.run("alter system set undrop_retention = 0").await;
+    db.server.start_jobs();
     db.erase_dropped().await;
     stored_rows(db).await
 }

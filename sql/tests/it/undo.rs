@@ -62,7 +62,9 @@ async fn a_dropped_table_and_a_dropped_schema_come_back_whole() {
         ),
     ] {
         succeeds(&mut c, drop).await;
-        succeeds(&mut c, "create table public.later (a int); alter table public.later add b int; begin; drop table later; rollback").await;
+        succeeds(&mut c, "create table public.later (a int); alter table public.later add b int")
+            .await;
+        succeeds(&mut c, "begin; drop table later; rollback").await;
         says(&mut c, LISTED, listed).await;
         succeeds(&mut c, undrop).await;
         assert_eq!(c.run(STATE).await, state, "{drop}");

@@ -31,9 +31,15 @@ impl Miss {
         match self {
             Self::Unreachable(_) => true,
             Self::Final(_) => false,
-            Self::Refused(error) => ["08004", "40", "53", "57", "58"]
-                .iter()
-                .any(|class| error.sqlstate.starts_with(class)),
+            Self::Refused(error) => [
+                sqlstate::SQLSERVER_REJECTED_ESTABLISHMENT_OF_SQLCONNECTION,
+                "40",
+                "53",
+                "57",
+                "58",
+            ]
+            .iter()
+            .any(|class| error.sqlstate.starts_with(class)),
         }
     }
 

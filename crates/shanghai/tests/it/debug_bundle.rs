@@ -51,6 +51,7 @@ async fn a_bundle_covers_all_nodes_and_has_no_value_or_secret() {
         "ANALYZE orders",
         "CREATE ROLE clerk PASSWORD '@'",
         "ALTER SYSTEM SET application_name = @",
+        "ALTER SYSTEM SET online_schema_change_min_size = 0",
         "DO $$ BEGIN RAISE LOG '@'; END $$",
     ] {
         run(&server, &sql.replace('@', MARKER));

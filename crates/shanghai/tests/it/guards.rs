@@ -27,6 +27,7 @@ fn the_error_of_a_job_is_hidden_from_other_roles_and_stays_on_its_log_line() {
         &superuser,
         r"CREATE TABLE t (note text); INSERT INTO t VALUES (E'salary 4711\nforged line')",
     );
+    psql(&superuser, "ALTER SYSTEM SET online_schema_change_min_size = 0");
     ask(&superuser, "CREATE INDEX CONCURRENTLY ON t ((note::int))").0.unwrap_err();
     let events =
         "SELECT string_agg(e::text, ' ') LIKE '%4711%' FROM shanghai.events e WHERE kind = 'job'";

@@ -107,6 +107,7 @@ fn a_prepared_transaction_stalls_a_subscription_an_index_build_and_expiry() {
 
     let holder = prepare(&to, "UPDATE t SET n = 5; DELETE FROM e");
     psql(&from, "UPDATE t SET n = 1");
+    psql(&to, "ALTER SYSTEM SET online_schema_change_min_size = 0");
     psql(&to, "ALTER SYSTEM SET ttl_interval = '1s'");
     let builder = node.server();
     let building =
@@ -146,6 +147,7 @@ fn failed_expiry_is_a_stall_until_a_job_succeeds_and_a_slow_job_is_none() {
     psql(&server, "ALTER SYSTEM SET ttl_interval = '1s'");
     until_status(&node, 0, "healthy");
 
+    psql(&server, "ALTER SYSTEM SET online_schema_change_min_size = 0");
     psql(&server, "ALTER SYSTEM SET job_bytes_per_second = 1");
     let mut builder = server
         .command("psql")

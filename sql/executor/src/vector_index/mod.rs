@@ -12,12 +12,10 @@
 //! At every snapshot, each row is in the queue or at its right place in the tree. Writers never read or lock the tree, and a
 //! background transaction locks only its head. So neither conflicts with the other. docs/design/vector-indexes.md has the reasons.
 
-mod build;
 mod edit;
 mod scan;
 mod snapshot;
 
-pub use build::build;
 pub use scan::Scan;
 pub(crate) use scan::is_searchable;
 pub use snapshot::Snapshot;

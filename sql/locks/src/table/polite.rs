@@ -11,6 +11,7 @@ use super::LockManager;
 use super::queue::TableWait;
 use super::request::Request;
 use crate::client::Client;
+use crate::prepared;
 use core_domain::TxnId;
 use core_domain::services::{Blocker, Tracker};
 use sql_base::limits::Limits;
@@ -47,6 +48,9 @@ impl Wanted {
         tracker: Option<&Tracker>,
     ) -> SqlResult<Acquired> {
         self.manager.table_locks.peers.await_learning(core, limits).await?;
+        let shared = self.locks.iter().filter(|(_, needs_claim)| *needs_claim);
+        let shared = Vec::from_iter(shared.map(|(wait, _)| (wait.table, wait.mode)));
+        prepared::outwait_ahead(&*self.manager.kv, &shared, (core, limits), tracker).await?;
         let request = |&(wait, needs_claim): &_| Request::new(&self.manager, wait, needs_claim);
         let requests: Vec<Request> = self.locks.iter().map(request).collect();
         let turns = self.take_turns(&requests, tracker);

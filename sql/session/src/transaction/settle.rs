@@ -16,7 +16,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::{Service, Tracker};
 use core_domain::{KvTransaction, StatementMode};
 use ddl::Backlog;
-use locks::{Acquired, Wanted, prepared};
+use locks::{Acquired, Wanted};
 use plan::{DdlPlan, Plan, SessionPlan};
 use sql_base::limits::Limits;
 use sql_error::{SqlError, SqlResult};
@@ -137,11 +137,7 @@ async fn lock_and_catch_up(
         let is_alone = kv.is_alone().await?;
         session.txn.edit_deferred_locks(|own| own.is_working = true);
         let follower = Follower { backlog: &mut backlog, core: &core, limits, tracker };
-        let locking = async {
-            // With the locks held, this wait would stop the tables.
-            prepared::outwait(&*server.kv, &locks, &*core, limits, true).await?;
-            wanted.acquire(&*core, limits, tracker).await
-        };
+        let locking = wanted.acquire(&*core, limits, tracker);
         let acquired = session.lending(Box::pin(follower.follow_until(locking, &brake))).await?;
         session.txn.guards(&server, kv.id().0).keep_all(acquired);
         lock_table::enforce(session, &locks, is_alone, kv, limits).await?;

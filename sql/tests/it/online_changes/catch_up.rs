@@ -65,7 +65,7 @@ const CHANGES: &[(&str, [&str; 2])] = &[
         "t",
         [
             "alter table t add check (a < 50), alter u set not null",
-            "alter table t drop body, alter a type text",
+            "alter table t drop body, alter a type numeric",
         ],
     ),
     (

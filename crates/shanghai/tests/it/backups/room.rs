@@ -20,6 +20,7 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
     let mut writer = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
     writer.query(&format!("BEGIN; {}", for_each_table("DELETE FROM t#;"))).unwrap();
 
+    run(&server, "ALTER SYSTEM SET online_schema_change_min_size = 0");
     let mut watcher = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
     let builders = tokio::runtime::Runtime::new().unwrap();
     for n in 0..JOBS {
@@ -33,7 +34,11 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
         overtime::blocking_until(|| watcher.query(jobs).unwrap()[0] == (n + 1).to_string());
     }
     let one_more = format!("CREATE INDEX CONCURRENTLY ON t{JOBS} (a)");
-    assert_has(&ask(&server, &one_more).0.unwrap_err(), &["53400"]);
+    let (outcome, warnings) = ask(&server, &one_more);
+    assert!(
+        outcome.is_ok() && format!("{warnings:?}").contains("runs without a job"),
+        "{outcome:?}"
+    );
 
     assert_eq!(folder.back_up(&server), "full backup");
     folder.run(&server, "RESTORE TABLE kept FROM $url AS restored");

@@ -258,6 +258,7 @@ fn an_overloaded_cluster_refuses_nothing_holds_no_election_and_finishes_its_jobs
     let server = nodes[0].server();
     psql(&server, "INSERT INTO t (body) SELECT g FROM generate_series(1, 500) g");
     psql(&server, "CREATE TABLE log (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), n int)");
+    psql(&server, "ALTER SYSTEM SET online_schema_change_min_size = 0");
     let backups = tempfile::tempdir().unwrap();
     let jobs = [
         format!("BACKUP INTO 'file://{}'", backups.path().display()),

@@ -75,7 +75,10 @@ fn a_change_is_not_repeated_after_its_client_has_repeated_it(site: Site) {
     writer.run("ROLLBACK");
     client.until("SELECT count(*) FROM t", "100");
     client.run(double);
-    client.until("SELECT status FROM shanghai.jobs ORDER BY job_id", "failed\nsucceeded");
+    client.until(
+        "SELECT string_agg(status, ',' ORDER BY job_id) FROM shanghai.jobs",
+        "failed,succeeded",
+    );
     assert_eq!(text(&mut client, "SELECT max(u) FROM t"), "200");
 }
 

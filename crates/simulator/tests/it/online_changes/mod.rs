@@ -9,6 +9,7 @@ use testkit::session::{Answer, Session};
 
 /// `indisready|indisvalid` of the index `i`.
 const STATE: &str = "SELECT indisready, indisvalid FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE relname = 'i'";
+const ALWAYS_ONLINE: &str = "SET online_schema_change_min_size = 0";
 const PHASE: &str = "SELECT phase FROM pg_stat_progress_create_index";
 const LAST_JOB: &str = "SELECT status FROM shanghai.jobs ORDER BY job_id DESC LIMIT 1";
 
@@ -26,7 +27,7 @@ struct Running {
 fn cluster(site: Site, rows: u64) -> ([&'static Node; 3], Session) {
     let nodes = site.found_three();
     let mut client = nodes[1].session();
-    client.run("ALTER ROLE ALL SET online_schema_change_min_size = 0; SET online_schema_change_min_size = 0");
+    client.run(ALWAYS_ONLINE);
     client.run("CREATE TABLE t (id int PRIMARY KEY, a int, u int)");
     client.run(&format!("INSERT INTO t SELECT i, i % 100, i FROM generate_series(1, {rows}) i"));
     client.run(&format!("ALTER TABLE t SPLIT AT VALUES ({})", rows / 2));
@@ -62,6 +63,7 @@ fn assert_agrees(session: &mut Session, table: &str, index: &str, filter: &str) 
 impl Running {
     fn on(node: &Node, sql: &'static str) -> Self {
         let mut session = node.session();
+        session.run(ALWAYS_ONLINE);
         let pid = crate::value(&mut session, "SELECT pg_backend_pid()");
         Self { pid, answer: Pending::spawn(move || session.ask(sql)) }
     }

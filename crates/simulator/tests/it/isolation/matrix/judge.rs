@@ -35,6 +35,8 @@ enum Order {
     Neither,
     /// The second runs between the opening and the closing of the first.
     Interleaved,
+    /// The second runs just before the first one's schema change, which is online.
+    BeforeChange,
 }
 
 impl Reference {
@@ -73,6 +75,13 @@ impl Reference {
         if case.level == Level::Serializable || run.first.was_aborted() || run.second.was_aborted()
         {
             return Err(report);
+        }
+        if case.is_online && case.role == Role::Changer {
+            let replay = self.replay(case, Order::BeforeChange);
+            match difference(run, &replay, Order::BeforeChange) {
+                Some(difference) => report += &format!("BeforeChange: {difference}\n"),
+                None => return Ok(()),
+            }
         }
         let interleaved = self.replay(case, Order::Interleaved);
         if interleaved.second.sqlstate() == Some("55P03") {
@@ -113,6 +122,12 @@ impl Reference {
             first.send(one, &case.opening());
             second.send(other, &case.second());
             first.send(one, &case.closing());
+        }
+        if order == Order::BeforeChange {
+            case::enter(other, &schema);
+            first.send(one, &whole[..1]);
+            second.send(other, &case.second());
+            first.send(one, &whole[1..]);
         }
         let mut state: Vec<String> =
             (0..3).map(|node| case::probe_line(node, one.ask(&case.probe(node)))).collect();

@@ -1,9 +1,9 @@
 //! Builds the tree of a new vector index.
 
-use super::Snapshot;
 use crate::access::Cursor;
 use crate::execution::ExecContext;
 use crate::table_code::TableCode;
+use crate::vector_index::Snapshot;
 use crate::vector_queue::member_of;
 use catalog::IndexId;
 use core_domain::ReadAt;
