@@ -59,6 +59,12 @@ pub fn untruncate(change: &mut CatalogChange, past: &Catalog, oid: Oid) -> Resul
         let what = format!("UNTRUNCATE of table \"{name}\", which change feeds send,");
         return Err(SqlError::unsupported(what).with_hint(hint));
     }
+    if table.options.iter().any(|(name, _)| name == catalog::conflict::RESOLUTION) {
+        // Provisional writes on their way name the present storage.
+        return Err(SqlError::unsupported(
+            "UNTRUNCATE of a table with conflict_resolution (RESET it first)",
+        ));
+    }
     let refill = Refill { table: oid, from: [old.id, table.id] };
     change.update.dropped_spans.push(Span::prefix(Key::table_prefix(table.id)));
     table.id = change.allocate_storage(table.database, oid)?;

@@ -12,6 +12,7 @@ pub(crate) struct Findings {
     /// A call was bound that makes the plan's flags of these names true.
     pub notifies: bool,
     pub acts_until_end: bool,
+    pub calls_sequences: bool,
     pub is_late: Cell<bool>,
     pub depends_on_literals: bool,
     /// For [`Planned::failure`].
@@ -68,6 +69,7 @@ impl Findings {
         planned.failure = self.failure;
         planned.notifies = self.notifies;
         planned.acts_until_end = self.acts_until_end;
+        planned.calls_sequences = self.calls_sequences;
         planned.ignored = self.ignored;
     }
 }

@@ -87,6 +87,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         acts_until_end,
         ignored: Vec::new(),
         calls_routines: false,
+        calls_sequences: false,
         is_volatile_query: false,
         variables: Vec::new(),
         cursor_variable: None,

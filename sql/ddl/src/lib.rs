@@ -155,9 +155,12 @@ impl SchemaChange {
         !(rewrites.is_empty() && new_indexes.is_empty() && validations.is_empty())
     }
 
-    /// Whether writers must not allocate numbers after it: it gives a sequence a new value.
-    pub fn restarts_sequences(&self) -> bool {
-        !self.update.restarted_sequences.is_empty() || !self.more.sequence_values.is_empty()
+    /// Whether `plan` locks sequences at once: it gives them new values, or drops them and keeps their values for UNDROP.
+    pub fn locks_sequences(&self, plan: &DdlPlan) -> bool {
+        !self.update.restarted_sequences.is_empty()
+            || !self.more.sequence_values.is_empty()
+            || !self.update.dropped_sequences.is_empty()
+                && !matches!(plan, DdlPlan::AlterTable { .. })
     }
 
     /// Whether a [`Backlog`] can follow its work.
@@ -172,7 +175,7 @@ impl SchemaChange {
             | Validation::Domain { .. }
             | Validation::Partition { .. } => true,
         };
-        !self.restarts_sequences() && self.update.validations.iter().all(can_follow)
+        self.update.validations.iter().all(can_follow)
     }
 
     /// Where it reads in order to write, each with a limit. On every node it writes at least as much as that span takes there,

@@ -228,9 +228,10 @@ pub fn set_type(
     partition::in_covered(change, table, |change, own| {
         set_type(change, own, column, ty.clone(), None, computes)
     })?;
-    // The keys of rows and indexes have the width of their type. A generated value may overflow in the old one.
+    // The keys of rows and indexes have the width of their type. A generated value may depend on it.
     let is_widened = is_wider_integer(&old, &ty)
         && found.generated.is_none()
+        && !edited.columns.iter().flat_map(|own| &own.generated).any(|own| own.uses.contains(&id))
         && !edited.row_key_ordinals().iter().any(|at| edited.columns[*at].id == id);
     let convert = computes || !(is_widened || reads_as(&old, &ty));
     edit_column(change, table, column, |column, _| {

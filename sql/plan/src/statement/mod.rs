@@ -84,6 +84,8 @@ pub struct Planned {
     pub ignored: Vec<String>,
     /// One of its expressions calls a user-defined routine. Triggers and indexes are not part of a plan.
     pub calls_routines: bool,
+    /// It calls a function that reads or changes the state of a sequence.
+    pub calls_sequences: bool,
     /// It is a query that calls volatile functions, so it matters how many of its rows are made.
     pub is_volatile_query: bool,
     /// The [variables](syntax::Variables) that it reads.

@@ -72,7 +72,9 @@ pub(super) async fn start(
         return Ok(());
     }
     // A proxy repeats the statement itself, and no other session has this one's temporary objects.
-    let can_move = session.exported.is_none() && ctx.catalog.temporary_version() == 0;
+    // Without named tables, another node could not tell whether the client has repeated the statement.
+    let can_move =
+        session.exported.is_none() && ctx.catalog.temporary_version() == 0 && !named.is_empty();
     let task = ChangeTask {
         creates_index: matches!(plan, DdlPlan::CreateIndex { .. }),
         statement: can_move.then(|| statement_of(session, prepared, named, ctx)),

@@ -49,9 +49,14 @@ pub(super) async fn locks_to_defer(
     ctx: &ExecContext,
 ) -> Option<BTreeSet<TableLock>> {
     let deferred = session.txn.deferred_locks.as_deref();
+    // Later statements would read at a snapshot that lacks the rows of the writers which come first.
+    let keeps_snapshot = session.txn.isolation.keeps_snapshot()
+        && !is_alone(session)
+        && !matches!(plan, DdlPlan::Refresh { .. });
     if !plan.can_be_online()
+        || keeps_snapshot
         || !is_polite(session, plan)
-        || change.is_some_and(|change| !change.can_be_online())
+        || change.is_some_and(|change| !change.can_be_online() || change.locks_sequences(plan))
         || ctx.txn.summary().defers_locks
         || deferred.is_some_and(|own| own.is_working)
     {

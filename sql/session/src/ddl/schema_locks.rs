@@ -303,8 +303,8 @@ async fn lock_change(
         hold_directly(session, statement, &change.tables_reached(&named, &ctx.catalog), ctx)
             .await?;
     }
-    if change.restarts_sequences() {
-        settle::settle_early(session, "This statement restarts a sequence.").await?;
+    if change.locks_sequences(statement) {
+        settle::settle_early(session, "This statement restarts or drops a sequence.").await?;
     }
     let keys = change.key_locks(base.catalog(), first_oid);
     let mut is_new = session.txn.tables_held() > tables_held;

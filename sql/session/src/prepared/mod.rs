@@ -167,6 +167,7 @@ impl Prepared {
             acts_until_end: false,
             ignored: Vec::new(),
             calls_routines: false,
+            calls_sequences: false,
             is_volatile_query: false,
             variables: Vec::new(),
             cursor_variable: None,

@@ -348,6 +348,13 @@ impl Nested for Body<'_> {
     ) -> BoxFuture<'a, SqlResult<Executed>> {
         Box::pin(async move {
             let mut current = self.current(plan).await?;
+            if self.session.txn.deferred_locks.is_some() {
+                Box::pin(crate::transaction::settle::settle_before(
+                    &mut self.session,
+                    &current.plan,
+                ))
+                .await?;
+            }
             if let Some(exprs) = current.expressions() {
                 let row = evaluate_all_in(exprs, &mut InBody { body: self, values }).await?;
                 return Ok(Executed {

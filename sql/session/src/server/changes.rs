@@ -16,8 +16,11 @@ impl Server {
             .collect()
     }
 
-    /// By process id.
+    /// By process id. Below cluster version 9, only those of this node.
     pub(crate) async fn changes_of_all(&self) -> (HashMap<i32, ChangeProgress>, Unheard) {
+        if self.require_feature(Feature::SchemaChangeJobs).is_err() {
+            return (self.changes(), Unheard::default());
+        }
         let (reports, unheard) = self.ask_all::<HashMap<_, _>>(&Question::Changes).await;
         (reports.into_iter().flatten().chain(self.changes()).collect(), unheard)
     }

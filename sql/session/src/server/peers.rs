@@ -106,6 +106,7 @@ pub enum Question {
 }
 
 /// The nodes that did not answer, and why.
+#[derive(Default)]
 pub struct Unheard(Vec<(u64, String)>);
 
 impl Unheard {

@@ -177,7 +177,7 @@ impl Session {
         }
         suspended::read_before_writes(self, plan).await?;
         if self.txn.deferred_locks.is_some() {
-            Box::pin(settle::settle_for_routines(self, &plan.planned.plan)).await?;
+            Box::pin(settle::settle_before(self, plan)).await?;
         }
         if self.exported.is_some() && acts_beside_commit(&plan.planned.plan) {
             self.core.permit_effect().await?;

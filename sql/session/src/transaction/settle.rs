@@ -9,18 +9,21 @@
 //! Only the last round matters for correctness: it reads at a timestamp after which no writer commits.
 
 use super::lock_table;
+use crate::prepared::VersionedPlan;
+use crate::prepared::tables::mode_of_reading;
 use crate::session_core::SessionCore;
 use crate::state::Session;
 use crate::state::deferred_locks::DeferredLocks;
+use catalog::Relation;
+use catalog::temporary::is_temporary;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::{Service, Tracker};
 use core_domain::{KvTransaction, StatementMode};
 use ddl::Backlog;
 use locks::{Acquired, Wanted};
-use plan::{DdlPlan, Plan, SessionPlan};
+use plan::{DdlPlan, Plan, RelationUse, SessionPlan, WriteOp};
 use sql_base::limits::Limits;
 use sql_error::{SqlError, SqlResult};
-use std::sync::Arc;
 use std::time::Duration;
 use syntax::locks::TableLockMode;
 use system_tables::ChangePhase;
@@ -40,24 +43,50 @@ const BRAKE_LEVEL_MAX: u32 = 5;
 /// Between two rounds while the change waits for its locks.
 const ROUND_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Settles before a statement whose effects the routines of a later round could see.
+/// Settles before a statement that cannot run ahead of the writers, although it may not use their tables.
 ///
 /// # Errors
 /// As [`settle`].
-pub(crate) async fn settle_for_routines(session: &mut Session, plan: &Plan) -> SqlResult<()> {
-    let has_effects = match plan {
-        Plan::Ddl(ddl) => {
-            !matches!(**ddl, DdlPlan::AlterTable { .. } | DdlPlan::CreateIndex { .. })
-        }
-        Plan::Session(command) => !matches!(command, SessionPlan::Show { .. }),
-        plan => plan.writes(),
+pub(crate) async fn settle_before(session: &mut Session, plan: &VersionedPlan) -> SqlResult<()> {
+    let deferred = session.txn.deferred_locks.as_ref().filter(|own| !own.is_working);
+    match deferred.and_then(|own| reason_to_settle(plan, own.backlog.calls_routines())) {
+        Some(reason) => settle_early(session, reason).await,
+        None => Ok(()),
+    }
+}
+
+/// `follows_with_routines`: a later round may call routines, which see what the transaction has done by then.
+fn reason_to_settle(plan: &VersionedPlan, follows_with_routines: bool) -> Option<&'static str> {
+    let planned = &plan.planned;
+    let (runs_queries, has_effects) = match &planned.plan {
+        Plan::Ddl(ddl) => (
+            ddl.query().is_some(),
+            !matches!(**ddl, DdlPlan::AlterTable { .. } | DdlPlan::CreateIndex { .. }),
+        ),
+        Plan::Session(command) => (false, !matches!(command, SessionPlan::Show { .. })),
+        // Each of their statements comes here.
+        Plan::Do(_) | Plan::Call(_) | Plan::Txn(_) => (false, false),
+        other => (true, other.writes()),
     };
-    let is_affected = |own: &Arc<DeferredLocks>| !own.is_working && own.backlog.calls_routines();
-    match has_effects && session.txn.deferred_locks.as_ref().is_some_and(is_affected) {
-        true => {
-            settle_early(session, "This statement could affect a function that it calls.").await
-        }
-        false => Ok(()),
+    let reads_sequence = |used: &RelationUse| match plan.catalog.relation_by_oid(used.relation) {
+        Some(Relation::Virtual(view)) => view.name == "pg_sequences",
+        other => matches!(other, Some(Relation::Sequence(_))),
+    };
+    let only_inserts = matches!(&planned.plan, Plan::Write(write)
+        if matches!(&write.op, WriteOp::Insert(insert) if insert.on_conflict.is_none()));
+    let locks_rows = mode_of_reading(&planned.plan) != TableLockMode::AccessShare
+        || !only_inserts && plan.shared_tables.iter().any(|(table, _)| !is_temporary(*table));
+    if has_effects && follows_with_routines {
+        Some("This statement could affect a function that the change calls.")
+    } else if !runs_queries {
+        None
+    } else if planned.calls_sequences || planned.uses.iter().any(reads_sequence) {
+        Some("This statement uses a sequence, from which writers may still take numbers.")
+    } else if plan.calls_routines {
+        // A stable function reads at the snapshot of its caller.
+        Some("This statement calls a function, which may read the table.")
+    } else {
+        locks_rows.then_some("This statement locks rows, for which the table's writers could wait.")
     }
 }
 

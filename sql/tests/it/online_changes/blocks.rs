@@ -16,6 +16,9 @@ async fn the_first_statement_that_uses_the_table_takes_its_lock_and_says_so() {
         "select a from t where id = 1",
         "update t set a = 1 where id = 1",
         "lock t in share mode",
+        "select last_value from t_id_seq",
+        "do $$ declare n bigint; begin n := nextval('t_id_seq'); end $$",
+        "delete from log",
         "create table copy as table t",
     ] {
         succeeds(
@@ -43,7 +46,11 @@ async fn the_first_statement_that_uses_the_table_takes_its_lock_and_says_so() {
 async fn small_tables_and_the_setting_keep_the_locks_of_postgresql() {
     let database = Database::new();
     let (mut migrator, mut writer) = migrator_and_writer(&database, TABLE).await;
-    for setting in ["online_schema_changes = off", "online_schema_change_min_size = '1MB'"] {
+    for setting in [
+        "online_schema_changes = off",
+        "online_schema_change_min_size = '1MB'",
+        "transaction_isolation = 'repeatable read'",
+    ] {
         succeeds(&mut migrator, &format!("begin; set local {setting}; alter table t add b int"))
             .await;
         says(&mut writer, MODES, "AccessExclusiveLock\nSELECT").await;

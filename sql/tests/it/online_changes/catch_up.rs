@@ -109,6 +109,23 @@ async fn every_change_ends_as_if_the_writers_had_come_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_widened_column_keeps_its_rows_unless_a_generated_one_reads_it() {
+    let database = Database::new();
+    let setup = "create table w (id int primary key, a int, b int, g bigint generated always as (b << 33) stored);
+        insert into w values (1, -5, 1); alter table w add c smallint default -7; create index on w (a)";
+    let (mut c, _) = migrator_and_writer(&database, setup).await;
+    succeeds(&mut c, "alter table w alter a type bigint, alter c type bigint; insert into w values (2, 5000000000, 1)").await;
+    says(
+        &mut c,
+        "select sum(a), sum(c) from w where a between -5 and 6000000000",
+        "4999999995|-14",
+    )
+    .await;
+    succeeds(&mut c, "alter table w alter b type bigint; reindex (check) table w").await;
+    says(&mut c, "select min(g) from w", "8589934592").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_volatile_default_is_computed_once_for_each_row() {
     let database = Database::new();
     let (mut migrator, mut writer) = migrator_and_writer(&database, TABLES).await;

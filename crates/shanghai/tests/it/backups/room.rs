@@ -1,6 +1,6 @@
 //! Index builds that wait leave room for backups and restores.
 
-use super::{Folder, assert_has, run};
+use super::{Folder, run};
 use crate::consistency::{ask, until};
 use crate::node;
 use testkit::overtime;

@@ -165,6 +165,7 @@ pub(crate) fn resolve_call(
     if routines.is_empty() && constructed_type(binder, call)?.is_none() {
         check_function_schema(binder, call, pos)?;
     }
+    binder.found.calls_sequences |= matches!(name, "nextval" | "setval" | "pg_sequence_last_value");
     binder.found.notifies |= name == "pg_notify";
     binder.found.acts_until_end |= matches!(
         name,
