@@ -1,20 +1,25 @@
 """Schema changes of a large table on three nodes: on a quiet table, and beside eight writers that never retry."""
 
 import random
+import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from threading import Event
 
 import report
 import rounds
 import settings
+import tools
 from processes import Programs, cluster
 from servers import Server, Session, StatementError
+from uptime_clients import DJANGO_VERSION, PSYCOPG_VERSION
 
+HERE = Path(__file__).parent
 ROWS = settings.MIGRATION_ROWS
 OWNERS = 100_000
 WRITERS = 8
@@ -64,9 +69,32 @@ def run(programs: Programs) -> None:
     with cluster(programs.binary, 3) as nodes:
         servers = [node.server for node in nodes]
         load(servers[0])
-        for change in CHANGES:
-            if not settings.QUERIES or settings.QUERIES in change.name:
-                measure(change, servers)
+        first = servers[0]
+        for change in filter(lambda own: settings.QUERIES in own.name, CHANGES):
+            first.psql("-c", change.setup)
+            ways = {change.name: partial(first.psql, "-c", change.sql)}
+            if "CONCURRENTLY" not in change.sql:
+                ways[f"{change.name}, in a block"] = partial(first.psql, "-c", "BEGIN", "-c", change.sql, "-c", "COMMIT")
+            measure(ways, change.reverse, servers)
+        for name, (command, reverse) in frameworks().items():
+            if settings.QUERIES in name:
+                arguments = [*command, first.parameter("port"), first.parameter("dbname")]
+                measure({name: partial(subprocess.run, arguments, check=True)}, reverse, servers)
+
+
+def frameworks() -> dict[str, tuple[list[str], str]]:
+    """The command of each migration, and its reverse."""
+    python = tools.installed("django", DJANGO_VERSION, f"psycopg=={PSYCOPG_VERSION}") / "python"
+    return {
+        "Rails: a reference, NOT NULL, a unique index": (
+            ["ruby", str(HERE / "migrations_rails.rb")],
+            "ALTER TABLE t DROP seller_id, ALTER n DROP NOT NULL; DROP INDEX i",
+        ),
+        "Django: a referenced key to bigint, a foreign key, a check": (
+            [str(python), "-B", str(HERE / "migrations_django.py")],
+            "ALTER TABLE t DROP seller_id, DROP CONSTRAINT c, ALTER id TYPE int",
+        ),
+    }
 
 
 def load(server: Server) -> None:
@@ -80,23 +108,18 @@ def load(server: Server) -> None:
     server.psql("-c", "ANALYZE")
 
 
-def measure(change: Change, servers: list[Server]) -> None:
+def measure(ways: Mapping[str, Callable[[], object]], reverse: str, servers: list[Server]) -> None:
     first = servers[0]
-    first.psql("-c", change.setup)
-    quiet = rounds.seconds_of(partial(first.psql, "-c", change.sql))
-    first.psql("-c", change.reverse)
-    ways = {"": ["-c", change.sql], ", in a block": ["-c", "BEGIN", "-c", change.sql, "-c", "COMMIT"]}
-    for way, arguments in ways.items():
-        if way and "CONCURRENTLY" in change.sql:
-            continue
-        name = change.name + way
+    quiet = rounds.seconds_of(next(iter(ways.values())))
+    first.psql("-c", reverse)
+    for name, change in ways.items():
         with writing(servers) as writes:
             # The first second fills caches.
             time.sleep(1)
             start = len(writes.seconds)
             time.sleep(settings.SECONDS_EACH)
             before = len(writes.seconds)
-            seconds = rounds.seconds_of(partial(first.psql, *arguments))
+            seconds = rounds.seconds_of(change)
             during = len(writes.seconds) - before
         if writes.errors:
             report.problem(name, f"{len(writes.errors)} writes FAILED: {writes.errors[0]}")
@@ -107,7 +130,7 @@ def measure(change: Change, servers: list[Server]) -> None:
         if seconds >= 1:
             share = during / seconds / ((before - start) / settings.SECONDS_EACH)
             report.value(name, "", [share], "Writers' rate", at_least=0.5)
-        first.psql("-c", "REINDEX (CHECK) TABLE t", "-c", change.reverse)
+        first.psql("-c", "REINDEX (CHECK) TABLE t", "-c", reverse)
 
 
 @contextmanager

@@ -130,5 +130,6 @@ PACKAGES = {
     "vectors": ["python3-numpy", "libopenblas0-serial"],
     "uptime": ["javac:default-jdk-headless", "libpostgresql-jdbc-java"],
     "uptime_patroni": ["javac:default-jdk-headless", "libpostgresql-jdbc-java", "etcd:etcd-server", "haproxy"],
+    "migrations": ["ruby-activerecord", "ruby-pg"],
     "proxy_cost": ["pgbouncer"],
 }

@@ -8,7 +8,7 @@ use schema_changes::DropBehavior;
 use schema_changes::table::trigger;
 use schema_changes::{CatalogChange, policy, removal, routine};
 use settings::Settings;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use syntax::options::RoutineOption;
 use syntax::options::SettingValue;
 
@@ -142,7 +142,10 @@ pub(super) fn stored_value(
 ) -> SqlResult<Option<String>> {
     let SettingValue::Values(values) = value else { return Ok(None) };
     if settings::is_causal_token(name) {
-        return Err(SqlError::new("55P02", "parameter \"causal_token\" cannot be stored"));
+        return Err(SqlError::new(
+            sqlstate::CANT_CHANGE_RUNTIME_PARAM,
+            "parameter \"causal_token\" cannot be stored",
+        ));
     }
     let text = settings::join_values(name, values);
     let (_, value) = ctx.host.settings().lock().check(name, &text)?;

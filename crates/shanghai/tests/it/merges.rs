@@ -52,6 +52,7 @@ fn the_ranges_of_a_dropped_table_merge() {
     let nodes = three_nodes();
     let server = nodes[0].server();
     psql(&server, "ALTER SYSTEM SET gc_retention = '1s'");
+    psql(&server, "ALTER SYSTEM SET undrop_retention = '1s'");
     for table in ["dropped", "kept"] {
         psql(&server, &format!("CREATE TABLE {table} (id int PRIMARY KEY)"));
         psql(&server, &format!("INSERT INTO {table} SELECT generate_series(1, 100)"));

@@ -171,6 +171,7 @@ fn the_disk_that_a_dropped_table_took_is_given_back_by_every_node() {
         taken.map(|taken| taken.trim().parse().expect("a number")).collect()
     };
     let server = nodes[0].server();
+    psql(&server, "ALTER SYSTEM SET undrop_retention = '1s'");
     psql(&server, "CREATE TABLE big (id int PRIMARY KEY, text text)");
     // More than memory tables hold, and hard to compress.
     let rows = "SELECT n, string_agg(md5(n::text || ',' || k::text), '') \

@@ -5,6 +5,8 @@ use super::{may_end_transaction, restricted};
 use crate::planning::{describe, lending};
 use crate::prepared::short_paths::Answer;
 use crate::prepared::{Prepared, VersionedPlan};
+use crate::state::Session;
+use crate::transaction::settle;
 use crate::transaction::suspended;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
@@ -349,11 +351,7 @@ impl Nested for Body<'_> {
         Box::pin(async move {
             let mut current = self.current(plan).await?;
             if self.session.txn.deferred_locks.is_some() {
-                Box::pin(crate::transaction::settle::settle_before(
-                    &mut self.session,
-                    &current.plan,
-                ))
-                .await?;
+                Box::pin(settle::settle_before(&mut self.session, &current.plan)).await?;
             }
             if let Some(exprs) = current.expressions() {
                 let row = evaluate_all_in(exprs, &mut InBody { body: self, values }).await?;
@@ -416,7 +414,7 @@ impl Nested for Body<'_> {
         plan: &NestedPlan,
         values: &[Datum],
     ) -> Option<SqlResult<(Datum, ColumnType)>> {
-        let current = self.if_current(plan).filter(|own| !own.plan.calls_routines)?;
+        let current = self.if_current(plan).filter(|own| !may_wait(&self.session, &own.plan))?;
         let [expr] = current.expressions()? else { return None };
         Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
     }
@@ -427,7 +425,7 @@ impl Nested for Body<'_> {
         values: &[Datum],
         variable: usize,
     ) -> Option<SqlResult<Datum>> {
-        let current = self.if_current(plan).filter(|own| !own.plan.calls_routines)?;
+        let current = self.if_current(plan).filter(|own| !may_wait(&self.session, &own.plan))?;
         let [Expr::Call { func, args, .. }] = current.expressions()? else { return None };
         let [Expr::Param { index, ty, .. }, element] = args.as_slice() else { return None };
         let appends = matches!(func.def.name, "||" | "array_append")
@@ -631,4 +629,10 @@ impl Caller for InBody<'_, '_> {
 /// The number at the end of a command tag.
 fn count_of(tag: &str) -> u64 {
     tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0)
+}
+
+/// Whether the expressions of `plan` run statements, or must wait for an online schema change of the transaction first.
+#[inline]
+fn may_wait(session: &Session, plan: &VersionedPlan) -> bool {
+    plan.calls_routines || plan.planned.calls_sequences && session.txn.deferred_locks.is_some()
 }

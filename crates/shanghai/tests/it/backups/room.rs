@@ -14,7 +14,7 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
     let (node, folder) = (node(), Folder::new());
     let server = node.server();
     let for_each_table =
-        |sql: &str| (0..=JOBS).map(|n| sql.replace('#', &n.to_string())).collect::<String>();
+        |sql: &str| (0..JOBS).map(|n| sql.replace('#', &n.to_string())).collect::<String>();
     run(&server, &for_each_table("CREATE TABLE t# (a int);"));
     run(&server, "CREATE TABLE kept AS SELECT 7 AS a");
     let mut writer = BlockingClient::connect(&server, overtime::LIMIT).unwrap();
@@ -33,8 +33,8 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
         let jobs = "SELECT count(*) FROM shanghai.jobs";
         overtime::blocking_until(|| watcher.query(jobs).unwrap()[0] == (n + 1).to_string());
     }
-    let one_more = format!("CREATE INDEX CONCURRENTLY ON t{JOBS} (a)");
-    let (outcome, warnings) = ask(&server, &one_more);
+    let one_more = "CREATE INDEX CONCURRENTLY ON kept (a)";
+    let (outcome, warnings) = ask(&server, one_more);
     assert!(
         outcome.is_ok() && format!("{warnings:?}").contains("runs without a job"),
         "{outcome:?}"

@@ -26,6 +26,7 @@ fn a_replaced_node_holds_nothing_back_and_may_return(site: Site) {
     let [first, second, third] = site.found_three();
     let session = &mut first.session();
     session.commit("ALTER SYSTEM SET gc_retention = '1s'");
+    session.commit("ALTER SYSTEM SET undrop_retention = '1s'");
     session.commit("CREATE TABLE kept AS SELECT 7 AS n");
     session
         .commit("CREATE TABLE gone (id int PRIMARY KEY); INSERT INTO gone VALUES (5), (15), (25)");
