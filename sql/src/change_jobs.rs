@@ -1,4 +1,4 @@
-//! Runs the schema changes whose sessions are gone. The statement begins again, in a session of the job's own.
+//! Runs the schema changes whose sessions are gone. The statement runs again from its checkpoint, in a session of the job's own.
 
 use async_trait::async_trait;
 use catalog::builtin::BOOTSTRAP_ROLE;
@@ -102,7 +102,7 @@ async fn execute(
     let mut session = server.open_internal(internal, &catalog).await?;
     session.job = Some(run.clone());
     let executed = async {
-        session.query("BEGIN", Vec::new()).await?;
+        session.query("BEGIN ISOLATION LEVEL READ COMMITTED", Vec::new()).await?;
         session.query(sql, Vec::new()).await?;
         // The statement has locked its tables by now, so the committed definitions are those that it has changed.
         if !is_expected(&*server.catalog.refresh().await?) {

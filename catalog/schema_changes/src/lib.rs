@@ -7,6 +7,7 @@
 //! From the top down; a module imports only those after it:
 //!
 //! ```text
+//! checkpoint   what a job stores so that another node can continue its change
 //! private      a transaction's uncommitted changes, their locks, and their rebase
 //! template     CREATE DATABASE ... TEMPLATE
 //! restore      objects from a backup's catalog
@@ -35,6 +36,7 @@
 //! - No change is usable after a function has failed on it; the caller drops it.
 
 mod change;
+pub mod checkpoint;
 pub mod collation;
 mod definition;
 mod dependency;

@@ -123,6 +123,17 @@ pub fn hold_key(name: &str) -> Key {
 pub fn slot_hold_key(slot: &str) -> Key {
     hold_key(&format!("slot/{slot}"))
 }
+
+/// The hold of the checkpoint of a schema change.
+pub fn job_hold_key(job: u64) -> Key {
+    hold_key(&format!("job/{job}"))
+}
+
+/// Contains each [`job_hold_key`].
+pub fn job_holds() -> Span {
+    Span::prefix(hold_key("job/"))
+}
+
 pub fn encode_hold(at: Timestamp) -> Value {
     record::encode(&at).into()
 }

@@ -58,7 +58,8 @@ VectorPartitionMembers,
         InlineValueBytes,
         /// Bytes in one chunk of a value outside its row.
         ValueChunkBytes,
-
+        /// Bytes of rows that the job of a schema change reads between two checkpoints.
+        CheckpointBytes,
     }
 }
 
@@ -104,6 +105,7 @@ impl Limit {
             Self::VectorBatchRows => 7,
             Self::InlineValueBytes => 12,
             Self::ValueChunkBytes => 32,
+            Self::CheckpointBytes => 600,
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::definitions::code_of;
 use super::index_build;
 use super::loader::insert;
+use super::staging::Output;
 use catalog::TableDescriptor;
 use core_domain::{Key, ReadAt};
 use executor::access::Cursor;
@@ -55,7 +56,7 @@ pub async fn convert_rows(
     }
     insert(&code, core_domain::PackedRows::default(), ctx).await?;
     for index in table.secondary_indexes() {
-        index_build::fill_index(&code, index.id, ctx).await?;
+        index_build::fill_index(&code, index.id, &mut Output::default(), ctx).await?;
     }
     Ok(())
 }

@@ -73,5 +73,7 @@ pub(crate) fn code_of(table: u32, ctx: &ExecContext) -> SqlResult<Arc<TableCode>
 
 /// Differs once the definition of `table` has changed.
 pub fn digest(table: &TableDescriptor) -> Vec<u8> {
-    <sha2::Sha256 as sha2::Digest>::digest(core_domain::record::encode(table)).to_vec()
+    // A job that reserves index ids changes only this counter.
+    let table = TableDescriptor { next_index: 0, ..table.clone() };
+    <sha2::Sha256 as sha2::Digest>::digest(core_domain::record::encode(&table)).to_vec()
 }

@@ -2,6 +2,7 @@
 
 use super::loader::Loader;
 use super::sorter::{Run, Sorter};
+use super::staging::Output;
 use catalog::IndexId;
 use core_domain::Span;
 use datum::Datum;
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use sql_base::cpu::supervised;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::task::JoinSet;
 
 const PAGE_ROWS: usize = 4096;
@@ -28,12 +30,15 @@ struct Build {
     /// The parts of the table that have yet to be read, the first one last.
     unread: Mutex<Vec<Span>>,
     readers: usize,
+    /// Of the rows that have been read since the last merge.
+    bytes: AtomicUsize,
 }
 
 /// Puts every row of the table into a new index, and validates its exclusion constraint if it has one.
 pub(super) async fn fill_index(
     code: &Arc<TableCode>,
     index: IndexId,
+    output: &mut Output,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<()> {
     let own = code.index(index)?;
@@ -42,17 +47,27 @@ pub(super) async fn fill_index(
     }
     // Routines run one at a time, in the statement's own task.
     let readers = if own.calls_routine() { 1 } else { readers_max(ctx) };
-    // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
-    let mut pieces = cut_span(&code.row_keys.span(), readers, ctx.newest(), &*ctx.txn).await?;
-    pieces.reverse();
-    let unread = Mutex::new(pieces);
-    let build = Arc::new(Build { ctx: ctx.clone(), code: code.clone(), index, unread, readers });
-    let mut loader = Loader::new(code, ctx);
-    // Once, unless a sorter gets full.
+    let unread = Mutex::new(match output.resume(ctx).await? {
+        Some(unread) => unread,
+        None => {
+            // This read also waits for the transaction's own rows that are on their way, which readers cannot do side by side.
+            let pieces = cut_span(&code.row_keys.span(), readers, ctx.newest(), &*ctx.txn).await?;
+            pieces.into_iter().rev().collect()
+        }
+    });
+    let bytes = AtomicUsize::new(0);
+    let build =
+        Arc::new(Build { ctx: ctx.clone(), code: code.clone(), index, unread, readers, bytes });
+    // Once, unless a sorter gets full or a checkpoint is due.
     while !build.unread.lock().is_empty() {
-        loader.merge(build.read_on_all_cores().await?).await?;
+        let runs = build.read_on_all_cores(output.bytes_left()).await?;
+        let writer = output.writer(ctx).await?;
+        let mut loader = Loader::new(code, &writer);
+        loader.merge(runs).await?;
+        loader.finish().await?;
+        let unread = build.unread.lock().clone();
+        output.advance(build.bytes.swap(0, Ordering::Relaxed), &unread, ctx).await?;
     }
-    loader.finish().await?;
     if !own.index.exclusion.is_empty() {
         exclusion::validate(code, own, ctx).await?;
     }
@@ -60,13 +75,13 @@ pub(super) async fn fill_index(
 }
 
 impl Build {
-    async fn read_on_all_cores(self: &Arc<Self>) -> SqlResult<Vec<Run>> {
+    async fn read_on_all_cores(self: &Arc<Self>, bytes_max: usize) -> SqlResult<Vec<Run>> {
         if self.readers == 1 {
-            return self.clone().read().await;
+            return self.clone().read(bytes_max).await;
         }
         let mut tasks = JoinSet::new();
         for _ in 0..self.readers {
-            tasks.spawn(supervised(self.clone().read()));
+            tasks.spawn(supervised(self.clone().read(bytes_max)));
         }
         let mut runs = Vec::new();
         while let Some(own) = tasks.join_next().await {
@@ -75,8 +90,8 @@ impl Build {
         Ok(runs)
     }
 
-    /// Sorts the entries of unread pieces, until there are none or the sorter is full.
-    async fn read(self: Arc<Self>) -> SqlResult<Vec<Run>> {
+    /// Sorts the entries of unread pieces, until there are none, the sorter is full, or the readers have read `bytes_max`.
+    async fn read(self: Arc<Self>, bytes_max: usize) -> SqlResult<Vec<Run>> {
         let (ctx, code, index) = (&self.ctx, &self.code, self.code.index(self.index)?);
         let mut wanted: Vec<usize> = index.columns().collect();
         wanted.sort_unstable();
@@ -92,6 +107,7 @@ impl Build {
                 continue;
             };
             ctx.note_work(hits.left(), hits.bytes()).await?;
+            let bytes = self.bytes.fetch_add(hits.bytes(), Ordering::Relaxed) + hits.bytes();
             let eval = ctx.eval();
             let needs = || Needs::columns(index.columns());
             while hits.prepare(code, None, ctx.locked_values(), needs).await? {
@@ -105,7 +121,7 @@ impl Build {
                     sorter.make_room();
                 }
             }
-            if !sorter.make_room() {
+            if !sorter.make_room() || bytes >= bytes_max {
                 self.unread.lock().extend(cursor.take_spans());
                 break;
             }

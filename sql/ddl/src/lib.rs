@@ -6,7 +6,8 @@
 //! locks.rs         the table locks of a change; the session takes them, and its key locks (sql/session/src/ddl/schema_locks.rs)
 //! undo/            keeps what DROP and TRUNCATE remove, and finds it again
 //! online/          follows the writers of an online change
-//! steps.rs         the work on rows, as a list
+//! steps.rs         the work on rows, as a list; work.rs runs it
+//! staging.rs       commits the work of a job in batches, with checkpoints
 //! sequences.rs     the work on sequences
 //! change.rs        plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! template.rs      copies the contents of a template database, and what is brought back
@@ -23,7 +24,7 @@
 //!
 //! At COMMIT the changed records are written, with the spans that were dropped. The store erases those once no snapshot needs them.
 //!
-//! Invariants: this crate knows no session, takes no table lock, and neither begins nor commits a transaction.
+//! Invariants: this crate knows no session, takes no table lock, and begins or commits no transaction but the batches of a job.
 
 mod change;
 mod converted;
@@ -44,15 +45,18 @@ mod row_test;
 mod search_users;
 mod sequences;
 mod sorter;
+mod staging;
 mod steps;
 mod template;
 pub mod undo;
+mod work;
 
 pub use converted::convert_rows;
 pub use definitions::{check_texts, digest, respell};
 pub use locks::{sources_of, tables_of, tables_reached};
 pub use online::Backlog;
 pub use search_users::stale_indexes;
+pub use staging::{CheckpointStore, Staging};
 pub use steps::validate;
 
 use catalog::keys::SequenceState;
@@ -63,13 +67,17 @@ use definitions::check_immutable;
 use executor::execution::ExecContext;
 use executor::table_code::TableCode;
 use plan::DdlPlan;
+use schema_changes::checkpoint::IndexIds;
 use schema_changes::private::SchemaLocks;
 use schema_changes::{CatalogChange, CatalogUpdate, Validation, temporary};
 use sequences::SequenceWork;
 use sql_error::{Severity, SqlError, SqlResult, sqlstate};
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use syntax::locks::TableLockMode;
 use undo::{Loss, Past};
+use work::Steps;
 
 /// What an index entry takes on disk at least.
 const ENTRY_BYTES_MIN: u64 = 8;
@@ -85,11 +93,14 @@ pub struct AtCommit {
     pub audit: Vec<(AuditKind, String)>,
     /// The commit itself stores these.
     pub losses: Vec<Loss>,
+    /// The new catalog names the storage that the session's job has staged.
+    pub keeps_staged: bool,
 }
 
 impl AtCommit {
     pub fn append(&mut self, mut other: AtCommit) {
         self.losses.append(&mut other.losses);
+        self.keeps_staged |= other.keeps_staged;
         self.new_groups.append(&mut other.new_groups);
         self.changed_sequences.append(&mut other.changed_sequences);
     }
@@ -102,18 +113,21 @@ pub struct SchemaChange {
     copies_at: Option<Timestamp>,
     past: Option<Arc<Past>>,
     loss: Option<Loss>,
+    first_oid: u32,
+    staging: Option<Staging>,
 }
 
 impl SchemaChange {
-    /// New objects are numbered from `first_oid` on. A local plan that creates something needs `ids` instead. A plan that
+    /// New objects are numbered from `first_oid` on, and new indexes get the `reserved` ids first. A local plan that creates something needs `ids` instead. A plan that
     /// brings something back needs the `past`.
     pub fn new(
         plan: &DdlPlan,
         (ids, past): (Option<Arc<TemporaryIds>>, Option<Arc<Past>>),
-        first_oid: u32,
+        (first_oid, reserved): (u32, &IndexIds),
         ctx: &ExecContext,
     ) -> SqlResult<Self> {
         let mut change = begin(first_oid, ctx);
+        reserved.lend_to(&mut change);
         if plan.is_local() {
             change.keep_in_session(ids);
         }
@@ -133,7 +147,7 @@ impl SchemaChange {
         let update = change.finish().uncommitted(&ctx.catalog);
         expiry::check_changed(&ctx.catalog, &update.catalog)?;
         schema_changes::table::typed::check_changed(&ctx.catalog, &update.catalog)?;
-        Ok(Self { update, more, copies_at: None, past, loss: None })
+        Ok(Self { update, more, copies_at: None, past, loss: None, first_oid, staging: None })
     }
 
     /// The key locks that `plan` would need with CASCADE. `before` is its catalog without temporary objects.
@@ -200,6 +214,25 @@ impl SchemaChange {
     /// The tables that get a new index.
     pub fn indexed_tables(&self) -> Vec<u32> {
         self.update.new_indexes.iter().map(|(table, _)| *table).collect()
+    }
+
+    /// How many new indexes each table gets that keeps its storage.
+    pub fn new_index_counts(&self) -> BTreeMap<u32, u32> {
+        let mut counts = BTreeMap::new();
+        for (table, _) in self.update.new_indexes.iter().filter(|(own, _)| *own < self.first_oid) {
+            *counts.entry(*table).or_default() += 1;
+        }
+        counts
+    }
+
+    /// The OIDs that it uses up.
+    pub fn oids(&self) -> Range<u32> {
+        self.first_oid..self.catalog().next_oid()
+    }
+
+    /// Its work is committed in batches where that is possible, if it is online.
+    pub fn stage(&mut self, staging: Staging) {
+        self.staging = Some(staging);
     }
 
     pub fn created_table(&self) -> Option<u32> {
@@ -283,7 +316,7 @@ impl SchemaChange {
         if let Some(change) = &self.more.large_objects {
             Box::pin(change.carry_out(ctx)).await?;
         }
-        let mut done = carry_out(self.update, &self.more, backlog, ctx).await?;
+        let mut done = carry_out(self.update, &self.more, (backlog, self.staging), ctx).await?;
         done.changed_sequences.extend(moved);
         done.losses.extend(self.loss);
         Ok(done)
@@ -333,7 +366,7 @@ fn in_progress(message: String, index: &str) -> SqlError {
 async fn carry_out(
     update: CatalogUpdate,
     more: &change::More,
-    mut backlog: Option<&mut Backlog>,
+    (mut backlog, staging): (Option<&mut Backlog>, Option<Staging>),
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<AtCommit> {
     more.warnings.iter().for_each(|warning| ctx.notice(warning.clone()));
@@ -349,7 +382,10 @@ async fn carry_out(
     let old = ctx.catalog.clone();
     // Everything below sees the new catalog.
     let mut changed_sequences = [&more.altered_sequences[..], &update.new_sequences].concat();
-    let ctx = ctx.with_catalog(update.catalog.clone(), &changed_sequences);
+    let mut ctx = ctx.with_catalog(update.catalog.clone(), &changed_sequences);
+    if let Some(resumed) = staging.as_ref().and_then(|own| own.resumed.as_ref()) {
+        ctx = ctx.with_clock(resumed.clock);
+    }
     // A later round may run after SET ROLE.
     let ctx = Arc::new(if backlog.is_some() { ctx.keeping_role() } else { ctx });
     for sequence in update.new_sequences.iter().filter_map(|oid| ctx.catalog.sequence(*oid)) {
@@ -362,22 +398,8 @@ async fn carry_out(
         None => sequences.carry_out(&ctx).await?,
     }
     let steps = steps::steps_of(&update, &old, &more.conversions, &ctx)?;
-    let at = match backlog.as_mut().filter(|_| !steps.is_empty()) {
-        Some(backlog) => Some(backlog.advance(&ctx).await?),
-        None => None,
-    };
-    let progress = ctx.host.progress();
-    progress.expect_steps(steps.iter().filter_map(|step| step.work.kind(&old)).count());
-    for step in steps {
-        if let Some(kind) = step.work.kind(&old) {
-            let table = &step.work.scanned().table;
-            progress.begin_step(kind, table.oid, steps::estimated_rows(table, &ctx));
-        }
-        let own = at.map_or_else(|| step.ctx.clone(), |at| Arc::new(step.ctx.fixed_at(at)));
-        step.work.run(&own).await?;
-        if let Some(backlog) = &mut backlog {
-            backlog.follow(step);
-        }
-    }
-    Ok(AtCommit { new_groups: update.new_groups, changed_sequences, ..AtCommit::default() })
+    let steps = Steps { steps, old: &old, changes_sequences: !changed_sequences.is_empty() };
+    let keeps_staged = Box::pin(steps.run(backlog, staging, &ctx)).await?;
+    let new_groups = update.new_groups;
+    Ok(AtCommit { new_groups, changed_sequences, keeps_staged, ..AtCommit::default() })
 }

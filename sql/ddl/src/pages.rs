@@ -1,5 +1,6 @@
-//! All rows of a table in key order, read by another task while the caller works on the page before.
+//! The rows of a table in key order, read by another task while the caller works on the page before.
 
+use core_domain::Span;
 use executor::access::Cursor;
 use executor::execution::{ExecContext, readers_max};
 use executor::hits::Hits;
@@ -26,8 +27,13 @@ enum Source {
 impl Pages {
     /// # Errors
     /// Only internal ones.
-    pub fn open(code: &Arc<TableCode>, ctx: &Arc<ExecContext>) -> SqlResult<Self> {
+    pub fn open(
+        code: &Arc<TableCode>,
+        spans: Vec<Span>,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<Self> {
         let (mut cursor, ctx) = (Cursor::by_key_prefix(code, &[], ctx.newest())?, ctx.clone());
+        cursor.read_instead(spans);
         // A read of the transaction's own rows waits for its parts in flight, which must not happen beside its writes.
         let has_own_rows = ctx.txn.may_have_written(&code.row_keys.span());
         if has_own_rows || ctx.calls_routines || readers_max(&ctx) == 1 {

@@ -9,10 +9,11 @@ use crate::definitions::code_of;
 use crate::loader::Loader;
 use crate::pages::Pages;
 use crate::sorter::Sorter;
+use crate::staging::Output;
 use catalog::{Catalog, IndexId, Oid};
 use converter::Converter;
 use core_domain::key::TABLE_KEY_HEADER;
-use core_domain::{Key, ReadAt, Span};
+use core_domain::{Key, ReadAt, ScanOptions, Span};
 use datum::Datum;
 use executor::analyze::rewritten;
 use executor::execution::ExecContext;
@@ -82,30 +83,70 @@ impl Rewriting {
     }
 
     pub fn calls_routine(&self) -> bool {
+        self.expressions().any(Expr::calls_routine)
+    }
+
+    pub fn is_volatile(&self) -> bool {
+        self.expressions().any(Expr::is_volatile)
+    }
+
+    fn expressions(&self) -> impl Iterator<Item = &Expr> {
         let defaults = self.added.iter().map(|at| &self.as_added.defaults[*at]);
         let conversions = self.conversions.iter().map(|(_, expr)| expr);
         let generated = self.parts.generated.iter().map(|(_, expr)| expr);
         let checks = self.parts.checks.iter().map(|check| &check.expr);
-        defaults.chain(conversions).chain(generated).chain(checks).any(Expr::calls_routine)
+        defaults.chain(conversions).chain(generated).chain(checks)
     }
 
     /// # Errors
     /// 23502, 23505, 23514, and those of the expressions.
-    pub async fn copy_all(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    pub async fn copy_all(&self, output: &mut Output, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+        let shared = ctx.host.shared();
+        let _sampling = shared.statistics.activity.sampling(self.from.table.id);
+        let (unread, mut sample) = match output.resume(ctx).await? {
+            Some(unread) => (unread, self.sample_staged(ctx).await?),
+            None => {
+                let sample = Sample::new(self.to.table.clone(), shared.kv.now().await?);
+                (vec![self.from.row_keys.span()], sample)
+            }
+        };
+        let mut pages = Pages::open(&self.from, unread, ctx)?;
+        loop {
+            let (bytes_max, writer) = (output.bytes_left(), output.writer(ctx).await?);
+            let (bytes, rest) =
+                self.copy_batch(&mut pages, bytes_max, &mut sample, &writer).await?;
+            output.advance(bytes, rest.as_slice(), ctx).await?;
+            if rest.is_none() {
+                return self.finish(sample, ctx);
+            }
+        }
+    }
+
+    /// In place of [`copy_all`](Self::copy_all), if an earlier attempt has staged all rows.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn adopt(&self, ctx: &ExecContext) -> SqlResult<()> {
+        self.finish(self.sample_staged(ctx).await?, ctx)
+    }
+
+    /// Copies pages until they have had `bytes_max`. Returns their bytes, and the rows after them if it has stopped early.
+    async fn copy_batch(
+        &self,
+        pages: &mut Pages,
+        bytes_max: usize,
+        sample: &mut Sample,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<(usize, Option<Span>)> {
         let (Self { from, to, .. }, mut converter) = (self, self.converter());
         // The statement has chosen the conversions and the new defaults, and the table's owner all other expressions.
         let as_owner = ctx.maintaining(to.table.oid);
         let (mut loader, mut sorter) = (Loader::new(to, ctx), Sorter::new(1));
         let [mut key, mut value, mut entry, mut last]: [Vec<u8>; 4] = Default::default();
-        let shared = ctx.host.shared();
-        let _sampling = shared.statistics.activity.sampling(from.table.id);
-        let mut sample = Sample::new(to.table.clone(), shared.kv.now().await?);
-        let records_keys = self.key_rule == KeyRule::Recorded && ctx.newest() != ReadAt::Latest;
-        if records_keys {
-            ctx.txn.drop_span(&Span::prefix(Key::index_prefix(to.table.id, RECORDED_KEYS)))?;
-        }
-        let mut pages = Pages::open(from, ctx)?;
-        while let Some(mut hits) = pages.next().await? {
+        let (records_keys, mut bytes, mut rest) = (self.records_keys(ctx), 0, None);
+        while rest.is_none()
+            && let Some(mut hits) = pages.next().await?
+        {
             ctx.note_work(hits.left(), hits.bytes()).await?;
             let (mut row_ids, by_owner) =
                 (self.new_row_ids(hits.left(), ctx).await?, as_owner.eval());
@@ -127,6 +168,11 @@ impl Rewriting {
                     } else {
                         sorter.push(&key, &value);
                     }
+                    bytes += hit.stored_bytes();
+                    if bytes >= bytes_max {
+                        let after = Key::from(hit.stored_key()).next();
+                        rest = Some(Span::new(after, from.row_keys.span().end));
+                    }
                     if loader.is_full() {
                         loader.write_chunk().await?;
                     }
@@ -138,8 +184,32 @@ impl Rewriting {
             }
         }
         loader.merge(sorter.finish()).await?;
-        loader.finish().await?;
-        rewritten::analyze(to, from.table.id, sample, ctx)
+        loader.finish().await.map(|()| (bytes, rest))
+    }
+
+    /// A sample of the rows that earlier attempts have committed to the copy.
+    async fn sample_staged(&self, ctx: &ExecContext) -> SqlResult<Sample> {
+        let now = ctx.host.shared().kv.now().await?;
+        let mut sample = Sample::new(self.to.table.clone(), now);
+        let mut rest = Some(self.to.row_keys.span());
+        while let Some(span) = rest {
+            let options = ScanOptions { read_at: ReadAt::Sample(now), ..ScanOptions::default() };
+            let page = ctx.txn.scan_spans(std::slice::from_ref(&span), options, None).await?;
+            ctx.note_work(0, page.rows.bytes()).await?;
+            rest = sample.offer_page(page, span)?;
+        }
+        Ok(sample)
+    }
+
+    fn records_keys(&self, ctx: &ExecContext) -> bool {
+        self.key_rule == KeyRule::Recorded && ctx.newest() != ReadAt::Latest
+    }
+
+    fn finish(&self, sample: Sample, ctx: &ExecContext) -> SqlResult<()> {
+        if self.records_keys(ctx) {
+            ctx.txn.drop_span(&Span::prefix(Key::index_prefix(self.to.table.id, RECORDED_KEYS)))?;
+        }
+        rewritten::analyze(&self.to, self.from.table.id, sample, ctx)
     }
 
     /// Empty unless the table loses its primary key.

@@ -4,6 +4,7 @@
 use crate::definitions::code_of;
 use crate::rewrite::Rewriting;
 use crate::row_test::RowTest;
+use crate::staging::Output;
 use crate::{index_build, index_check};
 use catalog::{Catalog, ConstraintKind, IndexId, Oid, TableDescriptor};
 use executor::execution::ExecContext;
@@ -91,7 +92,7 @@ pub(crate) fn steps_of(
 /// Those of class 23.
 pub async fn validate(validation: &Validation, ctx: &Arc<ExecContext>) -> SqlResult<()> {
     for work in work_of(validation, ctx)? {
-        work.run(ctx).await?;
+        work.run(&mut Output::default(), ctx).await?;
     }
     Ok(())
 }
@@ -136,14 +137,26 @@ fn work_of(validation: &Validation, ctx: &ExecContext) -> SqlResult<Vec<Work>> {
 
 impl Work {
     /// Does the work on all rows.
-    pub async fn run(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+    pub async fn run(&self, output: &mut Output, ctx: &Arc<ExecContext>) -> SqlResult<()> {
         match self {
-            Self::Rewrite(rewriting) => Box::pin(rewriting.copy_all(ctx)).await,
+            Self::Rewrite(rewriting) => Box::pin(rewriting.copy_all(output, ctx)).await,
             Self::Index { is_filled: true, .. } => Ok(()),
-            Self::Index { code, id, .. } => Box::pin(index_build::fill_index(code, *id, ctx)).await,
+            Self::Index { code, id, .. } => {
+                Box::pin(index_build::fill_index(code, *id, output, ctx)).await
+            }
             Self::IndexCheck { code, id } => Box::pin(index_check::check(code, *id, ctx)).await,
             Self::Test(test) => test.test_all(ctx).await,
             Self::ForeignKey(key) => Box::pin(key.check_all(ctx)).await,
+        }
+    }
+
+    /// In place of [`run`](Self::run), if an earlier attempt has staged the whole result.
+    pub async fn adopt(&self, ctx: &ExecContext) -> SqlResult<()> {
+        match self {
+            Self::Rewrite(rewriting) => Box::pin(rewriting.adopt(ctx)).await,
+            Self::Index { .. } | Self::IndexCheck { .. } | Self::Test(_) | Self::ForeignKey(_) => {
+                Ok(())
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use super::converted::convert_rows;
 use super::definitions::code_of;
 use super::index_build::fill_index;
 use super::loader::insert;
+use super::staging::Output;
 use super::undo::Past;
 use catalog::chunks::CHUNKS_INDEX;
 use catalog::keys::{SequenceState, sequence_key};
@@ -65,7 +66,7 @@ pub(super) async fn copy_contents(
     }
     for (code, index) in unfilled {
         refuse_routines(&code, ctx)?;
-        fill_index(&code, index, &ctx.maintaining(code.table.oid)).await?;
+        fill_index(&code, index, &mut Output::default(), &ctx.maintaining(code.table.oid)).await?;
     }
     for conversion in restored.conversions {
         if is_new_database {

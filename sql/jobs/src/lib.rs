@@ -7,6 +7,7 @@
 //!
 //! runner.rs  decides which jobs this node runs
 //! attachment.rs  a job that a client's session runs
+//! checkpoints.rs  how far a schema change has durably got
 //! run.rs     one node's attempt at one job: claim, heartbeats, retries, the end
 //! pacer.rs   leaves room for clients
 //! store.rs   the rows of jobs in the system range
@@ -21,6 +22,7 @@
 //! Invariants: this crate carries out no task itself, and opens no session.
 
 mod attachment;
+mod checkpoints;
 mod host;
 mod job;
 mod pacer;

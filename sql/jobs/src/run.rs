@@ -181,18 +181,6 @@ impl<H: JobHost> Run<H> {
         Ok(job)
     }
 
-    /// For the transaction of a schema change, which may keep an old snapshot and so cannot [`succeed`](Self::succeed).
-    ///
-    /// # Errors
-    /// As [`lock`](Self::lock).
-    pub async fn commit_with(&self, txn: &dyn KvTransaction) -> SqlResult<()> {
-        let mut job = self.lock(txn).await?;
-        if let Task::Change(change) = &mut job.task {
-            change.has_committed = true;
-        }
-        self.save(txn, job)
-    }
-
     /// The job has succeeded once `txn` commits.
     pub async fn succeed(&self, txn: &dyn KvTransaction, job: Job) -> SqlResult<()> {
         let progress = Progress { fraction: 1.0, ..*self.progress.lock() };

@@ -12,8 +12,10 @@ use crate::job::{Job, Progress, Status};
 use crate::task::Task;
 use catalog::Rights;
 use catalog::builtin::roles::READ_ALL_STATS;
+use core_domain::history::job_hold_key;
 use core_domain::time::cluster_micros;
-use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, WaitPolicy};
+use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, Timestamp, WaitPolicy};
+use schema_changes::checkpoint::ChangeCheckpoint;
 use sql_base::records::{claim_record, lock_record, put_record, read_all, read_record, scan};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
@@ -98,8 +100,28 @@ pub fn save(txn: &dyn KvTransaction, job: &Job) -> SqlResult<()> {
     put_record(txn, key(ACTIVE, job.id), job)
 }
 
+/// Removes the checkpoint of a locked job, and its hold on garbage collection. The caller saves the job.
+pub(crate) async fn take_checkpoint(
+    txn: &dyn KvTransaction,
+    job: &mut Job,
+) -> SqlResult<Option<Box<ChangeCheckpoint>>> {
+    let Task::Change(change) = &mut job.task else { return Ok(None) };
+    let hold = job_hold_key(job.id);
+    if change.checkpoint.is_some() && claim_record::<Timestamp>(txn, &hold).await?.is_some() {
+        txn.delete(hold)?;
+    }
+    Ok(change.checkpoint.take())
+}
+
+/// The same, and has the staged work erased.
+pub(crate) async fn discard_checkpoint(txn: &dyn KvTransaction, job: &mut Job) -> SqlResult<()> {
+    let steps = take_checkpoint(txn, job).await?.into_iter().flat_map(|own| own.steps);
+    Ok(steps.map(|(_, span)| span).try_for_each(|span| txn.drop_span(&span))?)
+}
+
 /// Moves a locked job to the history, and forgets the oldest there.
 pub(crate) async fn finish(txn: &dyn KvTransaction, mut job: Job, status: Status) -> SqlResult<()> {
+    discard_checkpoint(txn, &mut job).await?;
     (job.status, job.finished) = (status, Some(cluster_micros()));
     debug_assert!(job.outcome().is_some(), "job {} ends as {:?}", job.id, job.status);
     let (history, kept) =

@@ -4,6 +4,7 @@ use backup::Link;
 use catalog::Oid;
 use core_domain::services::Service;
 use core_domain::{Span, Timestamp, TxnId};
+use schema_changes::checkpoint::ChangeCheckpoint;
 use schema_changes::restore::{Reservation, Selection};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -120,6 +121,8 @@ pub struct ChangeTask {
     pub statement: Option<ChangeStatement>,
     /// The change's own transaction sets it.
     pub has_committed: bool,
+    /// Its spans are erased if the job ends while it has one.
+    pub checkpoint: Option<Box<ChangeCheckpoint>>,
 }
 
 /// What another node needs in order to run the statement.

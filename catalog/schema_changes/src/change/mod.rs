@@ -27,7 +27,8 @@ use catalog::{
 };
 use core_domain::{Key, Span, TableId, Value};
 use sql_error::SqlError;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A DDL statement in the making.
@@ -57,6 +58,8 @@ pub struct CatalogChange {
     pub(crate) call_finder: Option<CallFinder>,
     /// For [`Rewrite::added`], with their tables.
     pub(crate) added_columns: Vec<(Oid, ColumnDescriptor)>,
+    /// By table. New indexes get these ids first.
+    pub(crate) reserved_index_ids: BTreeMap<Oid, Range<IndexId>>,
     pub(crate) update: CatalogUpdate,
 }
 
@@ -160,6 +163,7 @@ impl CatalogChange {
             version: datum::PgVersion::V15,
             call_finder: None,
             added_columns: Vec::new(),
+            reserved_index_ids: BTreeMap::new(),
             update: CatalogUpdate::default(),
         }
     }
@@ -287,6 +291,12 @@ impl CatalogChange {
         let group = self.catalog.database(database).map(|d| d.group);
         let group = group.ok_or_else(|| SqlError::no_database(&database.to_string()))?;
         Ok(TableId::new(group, self.allocate_oid()))
+    }
+
+    /// `next` is the counter in the descriptor of `table`.
+    pub(crate) fn allocate_index_id(&mut self, table: Oid, next: &mut IndexId) -> IndexId {
+        let reserved = self.reserved_index_ids.get_mut(&table).and_then(Iterator::next);
+        reserved.unwrap_or_else(|| std::mem::replace(next, *next + 1))
     }
 
     /// Gives the table new storage and asks for its rows to be copied there.

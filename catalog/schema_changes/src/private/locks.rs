@@ -113,7 +113,7 @@ impl SchemaLocks {
         requests
     }
 
-    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
+    pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
         self.0.iter().any(|(key, mode)| other.0.get(key).is_some_and(|it| it.conflicts_with(*mode)))
     }
 

@@ -43,8 +43,7 @@ pub fn rebuild_index(change: &mut CatalogChange, index: Oid) -> Result<()> {
     for own in table.indexes.iter_mut().filter(|own| own.oid == index) {
         (own.stores_include, own.state) = (stores_include, IndexState::Public);
         change.update.dropped_spans.push(Span::prefix(Key::index_prefix(table.id, own.id)));
-        own.id = table.next_index;
-        table.next_index += 1;
+        own.id = change.allocate_index_id(table.oid, &mut table.next_index);
         change.update.new_indexes.push((table.oid, own.id));
     }
     change.put_table(table);

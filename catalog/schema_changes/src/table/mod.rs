@@ -359,8 +359,7 @@ fn attach_index(
     key_equality::check_key_equality(change, &table, &index)?;
     index.oid = change.allocate_oid();
     if index.id == 0 {
-        index.id = table.next_index;
-        table.next_index += 1;
+        index.id = change.allocate_index_id(table.oid, &mut table.next_index);
         index.stores_include = can_store_include(change, &table, &index);
         change.update.new_indexes.push((table.oid, index.id));
     }

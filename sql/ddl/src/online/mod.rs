@@ -12,7 +12,7 @@
 //! rewrite.rs  the rows of a rewritten table follow them, and are the input of later steps
 //! ```
 //!
-//! All results are uncommitted writes of the change's own transaction, under keys that no other transaction knows.
+//! The results of rounds are uncommitted writes of the change's own transaction, under keys that no other transaction knows.
 
 mod changes;
 mod index;
@@ -27,7 +27,7 @@ use core_domain::{TableId, Timestamp};
 use executor::execution::ExecContext;
 use round::Round;
 use sql_base::limits::Limits;
-use sql_error::SqlResult;
+use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ impl Backlog {
     pub async fn catch_up(&mut self, limits: Limits) -> SqlResult<usize> {
         let Some(ctx) = self.steps.first().map(|step| step.ctx.clone()) else { return Ok(0) };
         let (now, mut count) = (ctx.host.shared().kv.now().await?, 0);
-        let mut round = Round::new(&self.steps, (self.at, now), limits);
+        let mut round = Round::new(&self.steps, &self.written, (self.at, now), limits);
         let inputs = self.steps.iter().flat_map(|step| step.inputs()).map(|table| table.id);
         for table in inputs.filter(|id| self.written.contains(id)).collect::<BTreeSet<_>>() {
             let mut changes = Changes::new(table, self.at, now);
@@ -103,6 +103,19 @@ impl Backlog {
             false => self.at = ctx.host.shared().kv.now().await?,
         }
         Ok(self.at)
+    }
+
+    /// In place of [`advance`](Self::advance), for steps that an earlier attempt has begun at `at`.
+    pub(crate) fn begin_at(&mut self, at: Timestamp) -> SqlResult<Timestamp> {
+        if self.has_steps() {
+            return Err(SqlError::internal("a resumed schema change is not the first"));
+        }
+        self.at = at;
+        Ok(at)
+    }
+
+    pub(crate) fn expects_writers(&self, table: TableId) -> bool {
+        self.written.contains(&table)
     }
 
     /// Keeps a step that has run at the backlog's timestamp, if writers can affect it.

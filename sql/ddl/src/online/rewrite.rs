@@ -74,13 +74,13 @@ async fn find_copies(
     changes: &[RowChange],
     follower: &Follower,
 ) -> SqlResult<Vec<Option<(Key, Value)>>> {
-    let (ctx, mut keys) = (&follower.before, Vec::new());
+    let (ctx, mut keys) = (&*follower.ctx, Vec::new());
     for change in changes {
         let Some(old) = &change.old else { continue };
         keys.push(match rewriting.key_rule {
             KeyRule::Recorded => rewriting.record_key(change.key.as_slice()).into(),
             KeyRule::SameRowId | KeyRule::Computed => {
-                rewriting.key_of(&change.key, old, ctx).await?
+                rewriting.key_of(&change.key, old, follower.before(&rewriting.from)).await?
             }
         });
     }

@@ -8,7 +8,7 @@ use super::{index, rewrite};
 use crate::row_test::RowTest;
 use crate::steps::{Step, Work};
 use core_domain::hash::HashSet;
-use core_domain::{Key, Timestamp, Value};
+use core_domain::{Key, TableId, Timestamp, Value};
 use executor::execution::ExecContext;
 use executor::table_code::TableCode;
 use executor::write::new_foreign_key::{NewForeignKey, Suspects};
@@ -18,6 +18,7 @@ use sql_base::Row;
 use sql_base::limits::Limits;
 use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 pub(super) struct Round<'a>(Vec<(&'a Step, Follower)>);
@@ -25,9 +26,11 @@ pub(super) struct Round<'a>(Vec<(&'a Step, Follower)>);
 /// One step's state in a round.
 pub(super) struct Follower {
     /// Reads at the round's start.
-    pub before: ExecContext,
+    before: ExecContext,
     /// Reads at its end.
     pub ctx: Arc<ExecContext>,
+    /// The tables that other transactions write. Only the change writes the others, and a job may have done that after the round's start.
+    written: Arc<BTreeSet<TableId>>,
     /// Rows or entries whose keys were taken when they arrived.
     postponed: Vec<(Key, Value)>,
     /// The rows that an exclusion constraint has yet to check.
@@ -37,12 +40,18 @@ pub(super) struct Follower {
 }
 
 impl<'a> Round<'a> {
-    pub fn new(steps: &'a [Arc<Step>], (from, to): (Timestamp, Timestamp), limits: Limits) -> Self {
+    pub fn new(
+        steps: &'a [Arc<Step>],
+        written: &BTreeSet<TableId>,
+        (from, to): (Timestamp, Timestamp),
+        limits: Limits,
+    ) -> Self {
+        let written = Arc::new(written.clone());
         let follower = |step: &Step| {
             let ctx = step.ctx.with_limits(limits);
             let (postponed, unchecked, suspects, kept) = Default::default();
             let (before, ctx) = (ctx.fixed_at(from), Arc::new(ctx.fixed_at(to)));
-            Follower { before, ctx, postponed, unchecked, suspects, kept }
+            Follower { before, ctx, written: written.clone(), postponed, unchecked, suspects, kept }
         };
         Self(steps.iter().map(|step| (&**step, follower(step))).collect())
     }
@@ -119,6 +128,11 @@ impl<'a> Round<'a> {
 }
 
 impl Follower {
+    /// Reads the large values of the old rows of `table`.
+    pub fn before(&self, table: &TableCode) -> &ExecContext {
+        if self.written.contains(&table.table.id) { &self.before } else { &self.ctx }
+    }
+
     /// The old and the new row, with these `columns`. `None` if both exist and agree in them.
     pub async fn versions(
         &self,
@@ -135,7 +149,7 @@ impl Follower {
         {
             return Ok(None);
         }
-        for (row, ctx) in [(&mut old, &self.before), (&mut new, &*self.ctx)] {
+        for (row, ctx) in [(&mut old, self.before(code)), (&mut new, &*self.ctx)] {
             if let Some(row) = row {
                 ctx.values_at(ctx.newest()).fetch_row(row, || needs.clone()).await?;
             }

@@ -125,6 +125,12 @@ impl ExecContext {
         Self { read_at: ReadAt::Sample(at), ..self.shallow_clone() }
     }
 
+    /// A copy for a job that continues a statement: `now()` and `statement_timestamp()` return what they did there.
+    pub fn with_clock(&self, (now, statement_timestamp): (i64, i64)) -> Self {
+        let types = Arc::new(TypeContext { now, ..TypeContext::clone(&self.types) });
+        Self { types, statement_timestamp, ..self.shallow_clone() }
+    }
+
     /// Reports work of a schema change, which may then have to pause.
     ///
     /// # Errors

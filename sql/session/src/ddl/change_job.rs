@@ -1,6 +1,7 @@
 //! An online change outside a transaction block is a job. The client's session runs it. If its node is lost, another node runs the
-//! statement again (`sql/src/change_jobs.rs`).
+//! statement again from its checkpoint (`sql/src/change_jobs.rs`).
 
+use super::checkpoints;
 use super::online::TableLock;
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::caller::goes_on;
@@ -71,14 +72,13 @@ pub(super) async fn start(
     if session.job.is_some() || !ctx.host.has_feature(Feature::SchemaChangeJobs) {
         return Ok(());
     }
-    // A proxy repeats the statement itself, and no other session has this one's temporary objects.
     // Without named tables, another node could not tell whether the client has repeated the statement.
-    let can_move =
-        session.exported.is_none() && ctx.catalog.temporary_version() == 0 && !named.is_empty();
+    let can_move = checkpoints::can_move(session, ctx) && !named.is_empty();
     let task = ChangeTask {
         creates_index: matches!(plan, DdlPlan::CreateIndex { .. }),
         statement: can_move.then(|| statement_of(session, prepared, named, ctx)),
         has_committed: false,
+        checkpoint: None,
     };
     let text = prepared.parsed.as_ref().map_or("", |parsed| &parsed.fingerprint.text);
     let description = format!("{text} in database {}", session.database.name);

@@ -37,7 +37,12 @@ pub(crate) async fn explain_change(
         true => Some(session.server.temporary_ids().await?),
         false => None,
     };
-    let change = SchemaChange::new(statement, (ids, None), ctx.catalog.next_oid(), ctx)?;
+    let change = SchemaChange::new(
+        statement,
+        (ids, None),
+        (ctx.catalog.next_oid(), &Default::default()),
+        ctx,
+    )?;
     let mut locks = ddl::tables_of(statement, &ctx.catalog);
     locks.extend(change.tables_reached(&locks, &ctx.catalog));
     let committed = session.server.catalog.current().await?;

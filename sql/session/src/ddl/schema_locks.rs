@@ -11,6 +11,7 @@
 
 mod job;
 
+use super::checkpoints::Checkpoints;
 use super::online::{self, TableLock};
 use super::{change_job, schema};
 use crate::planning;
@@ -68,6 +69,8 @@ struct EarlierRounds {
     /// The key locks that it has taken.
     keys: SchemaLocks,
     awaited_dependents: bool,
+    /// `None` if the statement cannot be a job with checkpoints.
+    checkpoints: Option<Checkpoints>,
 }
 
 impl<'a> Source<'a> {
@@ -173,11 +176,16 @@ pub(super) async fn run_ddl(
     report: Option<&mut ddl::events::DdlReport>,
 ) -> SqlResult<executor::statement::Outcome> {
     let mut earlier = EarlierRounds::default();
+    if source.prepared.is_some() && begun.statement()?.can_be_online() {
+        earlier.checkpoints = Box::pin(Checkpoints::load(session, &begun.ctx)).await?;
+    }
     loop {
         schema::refuse_unless_allowed(session, &begun)?;
-        if let Some(locked) = Box::pin(lock_change(session, &begun, &mut earlier)).await? {
+        if let Some(mut locked) = Box::pin(lock_change(session, &begun, &mut earlier)).await? {
             if locked.is_online {
-                Box::pin(prepare_online(session, &begun, source, &locked)).await?;
+                let preparing =
+                    prepare_online(session, &begun, source, &mut locked, earlier.checkpoints);
+                Box::pin(preparing).await?;
             }
             let indexed = locked.change.indexed_tables();
             return match Box::pin(schema::execute(session, &begun, locked, report)).await {
@@ -192,21 +200,26 @@ pub(super) async fn run_ddl(
     }
 }
 
-/// Checks for disk space, and starts the job of a statement that is a transaction of its own.
+/// Checks for disk space, starts the job of a statement that is a transaction of its own, and places the copies of tables.
 async fn prepare_online(
     session: &mut Session,
     begun: &BegunDdl,
     source: Source<'_>,
-    locked: &LockedChange,
+    LockedChange { change, named, .. }: &mut LockedChange,
+    checkpoints: Option<Checkpoints>,
 ) -> SqlResult<()> {
-    session.server.require_room(locked.change.disk_needs(&begun.ctx)).await?;
-    match source.prepared.filter(|_| online::is_alone(session)) {
-        Some(prepared) => {
-            change_job::start(session, (begun.statement()?, prepared), &locked.named, &begun.ctx)
-                .await
-        }
-        None => Ok(()),
+    let ctx = &begun.ctx;
+    // A resumed change has used some of the room that it needs.
+    if checkpoints.as_ref().and_then(Checkpoints::first_oid).is_none() {
+        session.server.require_room(change.disk_needs(ctx)).await?;
     }
+    if let Some(prepared) = source.prepared.filter(|_| online::is_alone(session)) {
+        change_job::start(session, (begun.statement()?, prepared), named, ctx).await?;
+    }
+    if let Some((checkpoints, job)) = checkpoints.zip(session.job.clone()) {
+        checkpoints.stage(change, job);
+    }
+    Ok(())
 }
 
 /// After a lost lock, another transaction may have given its own index the id of a new one. The build then meets that
@@ -243,8 +256,11 @@ async fn lock_change(
         false => None,
     };
     let past = Box::pin(find_past(session, begun)).await?.map(Arc::new);
-    let work_out =
-        |first_oid| SchemaChange::new(statement, (ids.clone(), past.clone()), first_oid, ctx);
+    let reserved = earlier.checkpoints.as_ref().map(|own| own.index_ids().clone());
+    let reserved = reserved.unwrap_or_default();
+    let work_out = |first_oid| {
+        SchemaChange::new(statement, (ids.clone(), past.clone()), (first_oid, &reserved), ctx)
+    };
     let Some(base) = &begun.base else {
         hold_directly(session, statement, &named, ctx).await?;
         let (change, keys) = (work_out(ctx.catalog.next_oid())?, SchemaLocks::default());
@@ -306,6 +322,13 @@ async fn lock_change(
     if change.locks_sequences(statement) {
         settle::settle_early(session, "This statement restarts or drops a sequence.").await?;
     }
+    if let Some(checkpoints) = &mut earlier.checkpoints
+        && later.is_some()
+        && earlier.keys.is_empty()
+        && Box::pin(checkpoints.reserve(&session.server, &change)).await?
+    {
+        return Ok(None);
+    }
     let keys = change.key_locks(base.catalog(), first_oid);
     let mut is_new = session.txn.tables_held() > tables_held;
     let missing = keys.without(base.locks()).without(&earlier.keys);
@@ -318,9 +341,19 @@ async fn lock_change(
         return Ok(None);
     }
     let count = change.catalog().next_oid() - first_oid;
+    if let Some(checkpoints) = &mut earlier.checkpoints {
+        let planned = (later.is_some(), &keys, count);
+        if Box::pin(checkpoints.discard_if_stale(session, planned, base.committed())).await? {
+            return Ok(None);
+        }
+    }
     if count > 0 {
-        let first =
-            session.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?;
+        let first = match earlier.checkpoints.as_ref().and_then(Checkpoints::first_oid) {
+            Some(first) => first,
+            None => {
+                session.server.take_oids(count, base.committed(), &*ctx.txn, ctx.wait()).await?
+            }
+        };
         if first != first_oid {
             change = work_out(first)?;
         }

@@ -139,7 +139,7 @@ pub(super) async fn prepare_commit(session: &mut Session) -> SqlResult<Option<Ar
     }
     let catalog = Box::pin(session.write_catalog()).await?;
     if let Some((job, kv)) = session.job.as_ref().zip(session.txn.kv.as_deref()) {
-        Box::pin(job.commit_with(kv)).await?;
+        Box::pin(job.commit_with(kv, session.txn.at_commit.keeps_staged)).await?;
     }
     Ok(catalog)
 }

@@ -1,7 +1,9 @@
 //! A change that follows writers ends as one that has come after them.
 
 use super::{migrator_and_writer, says, succeeds};
-use crate::harness::Database;
+use crate::harness::{Client, Database};
+use core_domain::limits::Limit;
+use std::time::Duration;
 
 const TABLES: &str = "create table p (id int primary key); insert into p select generate_series(0, 3000);
     create table t (id int primary key, a int, u int, tags int[], body text);
@@ -82,10 +84,8 @@ const CHANGES: &[(&str, [&str; 2])] = &[
 async fn every_change_ends_as_if_the_writers_had_come_first() {
     let database = Database::new();
     for (number, (table, changes)) in CHANGES.iter().enumerate() {
-        let schema = |name: &str| {
-            format!("create schema {name}{number}; set search_path = {name}{number}; {TABLES}")
-        };
-        let (mut migrator, mut writer) = migrator_and_writer(&database, &schema("online")).await;
+        let (mut migrator, mut writer) =
+            migrator_and_writer(&database, &schema("online", number)).await;
         let writes = WRITES.map(|sql| sql.replace("{t}", table));
         succeeds(&mut migrator, &format!("set search_path = online{number}; begin")).await;
         for (change, writes) in changes.iter().zip(&writes) {
@@ -93,19 +93,55 @@ async fn every_change_ends_as_if_the_writers_had_come_first() {
             succeeds(&mut writer, writes).await;
         }
         succeeds(&mut migrator, "commit").await;
-        succeeds(&mut migrator, &format!("reindex (check) table {table}")).await;
-
-        let direct = [schema("direct"), writes.join(";"), changes.join(";")];
-        succeeds(&mut writer, &direct.join(";")).await;
-        let digest = format!(
-            "select count(*), md5(string_agg(r::text, ',' order by r::text)) from {table} r"
-        );
-        assert_eq!(
-            succeeds(&mut migrator, &digest).await,
-            writer.run(&digest).await,
-            "{changes:?}"
-        );
+        assert_as_direct(&mut migrator, number).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn so_does_every_job_with_checkpoints() {
+    Limit::CheckpointBytes.shrink();
+    let database = Database::new();
+    for (number, (table, changes)) in CHANGES.iter().enumerate() {
+        let (mut migrator, mut writer) =
+            migrator_and_writer(&database, &schema("online", number)).await;
+        let (mut watcher, level) =
+            (database.connect().await, ["read committed", "serializable"][number % 2]);
+        let settings = format!(
+            "set search_path = online{number}; set default_transaction_isolation = '{level}'"
+        );
+        succeeds(&mut migrator, &settings).await;
+        for (change, writes) in changes.iter().zip(WRITES) {
+            succeeds(&mut writer, &format!("begin; {}", writes.replace("{t}", table))).await;
+            let commit_late = async {
+                let waits = "select 'waits' from pg_stat_activity where wait_event_type = 'Lock'
+                    union select 'waits' from pg_stat_progress_cluster where phase = 'waiting for locks'
+                    union select 'waits' from pg_stat_progress_create_index where phase = 'waiting for locks'";
+                while !watcher.run(waits).await.contains("waits") {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+                succeeds(&mut writer, "commit").await;
+            };
+            tokio::join!(succeeds(&mut migrator, change), commit_late);
+        }
+        assert_as_direct(&mut migrator, number).await;
+    }
+}
+
+fn schema(name: &str, number: usize) -> String {
+    format!("create schema {name}{number}; set search_path = {name}{number}; {TABLES}")
+}
+
+/// Compares the table of a case in [`CHANGES`] with one that gets all writes first, and then the changes.
+async fn assert_as_direct(client: &mut Client, number: usize) {
+    let (table, changes) = CHANGES[number];
+    succeeds(client, &format!("reindex (check) table {table}")).await;
+    let digest =
+        format!("select count(*), md5(string_agg(r::text, ',' order by r::text)) from {table} r");
+    let online = succeeds(client, &digest).await;
+    let direct =
+        [schema("direct", number), WRITES.join(";").replace("{t}", table), changes.join(";")];
+    succeeds(client, &format!("set online_schema_changes = off; {}", direct.join(";"))).await;
+    assert_eq!(online, client.run(&digest).await, "{changes:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! Online schema changes, UNDROP and UNTRUNCATE on three nodes.
 
+mod checkpoints;
 mod failures;
 mod undo;
 mod waits;
