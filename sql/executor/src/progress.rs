@@ -18,8 +18,8 @@ pub struct Progress {
 /// Leaves room for clients while a change reads and writes in bulk.
 #[async_trait]
 pub trait Pacer: Send + Sync {
-    /// `fraction` of the change is done. The last `bytes` were worked on since `began`.
-    async fn pause(&self, fraction: f64, began: Instant, bytes: usize);
+    /// The last `bytes` were worked on since `began`.
+    async fn pause(&self, report: ChangeProgress, began: Instant, bytes: usize);
 }
 
 /// Ends the report when it is dropped.
@@ -74,13 +74,13 @@ impl Progress {
     }
 
     pub(crate) async fn advance(&self, rows: usize, bytes: usize) {
-        let fraction = self.report.lock().as_mut().map_or(0.0, |report| {
+        let report = self.report.lock().as_mut().map(|report| {
             report.rows_done += rows as u64;
-            report.fraction()
+            *report
         });
-        let Some(pacer) = self.pacer.lock().clone() else { return };
+        let Some((pacer, report)) = self.pacer.lock().clone().zip(report) else { return };
         let mut resumed = self.resumed.lock().await;
-        pacer.pause(fraction, resumed.unwrap_or_else(Instant::now), bytes).await;
+        pacer.pause(report, resumed.unwrap_or_else(Instant::now), bytes).await;
         *resumed = Some(Instant::now());
     }
 }

@@ -22,13 +22,16 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use syntax::locks::TableLockMode;
+use system_tables::{ChangeKind, ChangeProgress};
 
 pub(super) type TableLock = (u32, TableLockMode);
 
 /// Tables that take longer to measure count as large.
 const MEASURING_MAX: Duration = Duration::from_millis(500);
-/// A client waits for the change, so it gets twice the share of other jobs.
-const TIME_SHARES: f64 = 2.0;
+/// A client waits for the change, so it gets more than `job_time_share`: so many times that for a step that only reads.
+const READING_SHARES: f64 = 3.2;
+/// For a step that writes. The replicas go on working during its pauses.
+const WRITING_SHARES: f64 = 1.6;
 
 /// Whether the statement lets other transactions pass while it waits for a lock.
 pub(super) fn is_polite(session: &Session, plan: &DdlPlan) -> bool {
@@ -194,16 +197,19 @@ struct ChangePacer {
 
 #[async_trait]
 impl Pacer for ChangePacer {
-    async fn pause(&self, fraction: f64, began: Instant, bytes: usize) {
+    async fn pause(&self, report: ChangeProgress, began: Instant, bytes: usize) {
         if let Some(job) = &self.job {
             let mut progress = job.progress.lock();
-            (progress.fraction, progress.bytes) = (fraction, progress.bytes + bytes as u64);
+            (progress.fraction, progress.bytes) =
+                (report.fraction(), progress.bytes + bytes as u64);
             job.tracker.progress();
             job.tracker.pause();
         }
         if self.pauses {
             let settings = self.server.settings.current();
-            self.pacer.pause(&settings, TIME_SHARES, began.elapsed(), bytes).await;
+            let only_reads = report.kind == ChangeKind::Validation;
+            let shares = if only_reads { READING_SHARES } else { WRITING_SHARES };
+            self.pacer.pause(&settings, shares, began.elapsed(), bytes).await;
             admission::controller().admit(admission::Priority::Job).await;
         }
         self.job.iter().for_each(|job| job.tracker.begin_step());
