@@ -4,12 +4,13 @@
 //! EXCLUSIVE, which keeps other changes out, until `transaction/settle.rs` takes the modes that PostgreSQL has.
 
 use crate::server::Server;
+use crate::server::copies::TableCopy;
 use crate::state::Session;
 use crate::state::transaction::Block;
 use crate::transaction::{lock_table, settle};
 use async_trait::async_trait;
 use catalog::table::ROWS_INDEX;
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, TableDescriptor, difference};
 use core_domain::limits::Limit;
 use core_domain::{Key, ReadAt, ScanOptions, Span};
 use ddl::{AtCommit, SchemaChange};
@@ -17,7 +18,7 @@ use executor::execution::ExecContext;
 use executor::progress::Pacer;
 use jobs::Run;
 use plan::DdlPlan;
-use sql_error::SqlResult;
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -147,6 +148,33 @@ pub(super) fn note_deferred(
         own.locks.extend(later);
         own.lock_timeout = own.lock_timeout.into_iter().chain(ctx.lock_timeout).min();
     });
+}
+
+/// Gives the new storage of rewritten tables their placement, before any row is written there.
+///
+/// # Errors
+/// 57014; the system range is unavailable.
+pub(super) async fn place_copies(
+    session: &Session,
+    change: &SchemaChange,
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    let changed = difference::changed_tables(&ctx.catalog, change.catalog());
+    let moved =
+        changed.filter_map(|(old, new)| new.filter(|new| old.is_some_and(|old| old.id != new.id)));
+    let copies = moved.map(|own| TableCopy { table: own.oid, storage: own.id, txn: ctx.txn.id() });
+    let (copies, server, core) = (Vec::from_iter(copies), &session.server, &session.core);
+    let is_placed = tokio::select! {
+        biased;
+        is_placed = server.place_copies(copies) => is_placed?,
+        error = core.limit_reached(ctx.limits) => return Err(error),
+    };
+    if !is_placed {
+        let message = "the table's new storage still has replicas outside replica_localities";
+        let detail = "The rewrite goes on, and the replicas move in the background.";
+        ctx.notice(SqlError::warning(sqlstate::WARNING, message).with_detail(detail));
+    }
+    Ok(())
 }
 
 /// Does the work of an online change on the rows that are there.

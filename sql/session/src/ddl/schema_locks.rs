@@ -219,7 +219,7 @@ async fn prepare_online(
     if let Some((checkpoints, job)) = checkpoints.zip(session.job.clone()) {
         checkpoints.stage(change, job);
     }
-    Ok(())
+    online::place_copies(session, change, ctx).await
 }
 
 /// After a lost lock, another transaction may have given its own index the id of a new one. The build then meets that

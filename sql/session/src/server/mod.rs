@@ -25,6 +25,7 @@
 //! open_transactions.rs  reports open transactions to index jobs and new slots
 //! peers.rs              what servers ask each other about their sessions
 //! placement.rs          the placement rules, for the layer that obeys them
+//! copies.rs             announces the copies of rewritten tables, so that those rules cover them
 //! plan_cache.rs         prepared statements by their text
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
@@ -49,6 +50,7 @@ mod change_times;
 mod changes;
 pub mod cluster_settings;
 mod column_upkeep;
+pub(crate) mod copies;
 pub(crate) mod custody;
 mod function_results;
 pub(crate) mod guarantees;

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod failures;
+mod placement;
 mod undo;
 mod waits;
 
