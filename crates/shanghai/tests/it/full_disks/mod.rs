@@ -114,3 +114,20 @@ fn a_delete_that_does_not_fit_is_refused_and_smaller_ones_work() {
     site.run("TRUNCATE t");
     site.assert_recovers();
 }
+
+#[test]
+fn a_filling_disk_refuses_an_online_rewrite_and_gives_up_dropped_tables() {
+    let mut site = Site::start(&[1 << 30]);
+    site.run(TABLE);
+    site.run(&[INSERT; 4].join(";"));
+    site.run("CREATE TABLE gone AS SELECT 1");
+    site.run("DROP TABLE gone");
+    // The rows are then in files, whose sizes are the estimate.
+    site.restart();
+    assert_eq!(site.count("shanghai.recoverable"), 1);
+    site.occupy();
+    testkit::overtime::blocking_until(|| site.count("shanghai.recoverable") == 0);
+    assert_eq!(site.count("shanghai.recoverable"), 0);
+    let refusal = site.ask("ALTER TABLE t ADD r float DEFAULT random()").unwrap_err();
+    assert!(refusal.contains("too little disk space for this schema change"), "{refusal}");
+}
