@@ -29,7 +29,15 @@ impl JobKind<Server, ChangeTask> for ChangeJob {
                 let digest = |oid: &Oid| catalog.table(*oid).map(|table| ddl::digest(table));
                 own.tables.iter().all(|(oid, before)| digest(oid).as_ref() == Some(before))
             };
-            execute(run, (own.role, own.database), &settings, &own.sql, &is_as_before).await?;
+            let executing =
+                execute(run, (own.role, own.database), &settings, &own.sql, &is_as_before);
+            executing.await.map_err(|error| {
+                // The checkpoint's hold has expired. The next attempt begins again.
+                match task.checkpoint.is_some() && error.sqlstate == sqlstate::SNAPSHOT_TOO_OLD {
+                    true => SqlError::new(sqlstate::SERIALIZATION_FAILURE, &error.message),
+                    false => error,
+                }
+            })?;
         }
         succeed(run).await
     }

@@ -4,7 +4,7 @@
 //! change gets, and the statement must get the same numbers when it runs again.
 
 use crate::change::CatalogChange;
-use crate::private::SchemaLocks;
+use crate::private::{SchemaLocks, has_switched_results};
 use catalog::{Catalog, IndexId, ObjectKey, Oid, TableDescriptor, persistence};
 use core_domain::{Span, TableId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -82,6 +82,7 @@ pub fn is_undisturbed(then: &Catalog, now: &Catalog, locks: &SchemaLocks) -> boo
         | ObjectKey::Routine(_)
         | ObjectKey::Setting(_) => false,
     };
-    persistence::changed_records(then, now).iter().all(|(object, _)| is_harmless(object))
+    !has_switched_results(then, now)
+        && persistence::changed_records(then, now).iter().all(|(object, _)| is_harmless(object))
         && !SchemaLocks::of_change(then, now, then.next_oid()).conflicts_with(locks)
 }

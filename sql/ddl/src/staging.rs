@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use core_domain::limits::Limit;
-use core_domain::{KvTransaction, Span, TableId, Timestamp};
+use core_domain::{KvTransaction, Span, TableId, Timestamp, TxnSettings};
 use executor::execution::ExecContext;
 use schema_changes::checkpoint::{ChangeCheckpoint, Numbers};
 use sql_base::records;
@@ -97,7 +97,12 @@ impl Output {
         let Some(batches) = &mut self.0 else { return Ok(ctx.clone()) };
         let txn = match &batches.open {
             Some(open) => open,
-            None => batches.open.insert(records::begin(&*ctx.host.shared().kv).await?),
+            None => {
+                let txn = records::begin(&*ctx.host.shared().kv).await?;
+                let memory_bytes_max = Some(ctx.host.effective().transaction_memory);
+                txn.configure(TxnSettings { memory_bytes_max, ..TxnSettings::default() });
+                batches.open.insert(txn)
+            }
         };
         Ok(Arc::new(ctx.apart(txn.clone()).with_limits(ctx.limits)))
     }

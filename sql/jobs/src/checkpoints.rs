@@ -9,7 +9,7 @@ use core_domain::history::{encode_hold, job_hold_key};
 use core_domain::{KvTransaction, Timestamp};
 use schema_changes::checkpoint::ChangeCheckpoint;
 use sql_base::records;
-use sql_error::SqlResult;
+use sql_error::{SqlError, SqlResult};
 
 impl<H: JobHost> Run<H> {
     /// Returns the checkpoint if garbage collection still keeps its rows, and otherwise discards it.
@@ -35,13 +35,14 @@ impl<H: JobHost> Run<H> {
         checkpoint: ChangeCheckpoint,
     ) -> SqlResult<()> {
         let mut job = self.lock(txn).await?;
-        if let Task::Change(change) = &mut job.task {
-            // A hold that has expired must stay away.
-            if change.checkpoint.is_none() {
-                txn.put(job_hold_key(self.id), encode_hold(checkpoint.at))?;
-            }
-            change.checkpoint = Some(Box::new(checkpoint));
+        let Task::Change(change) = &mut job.task else {
+            return Err(SqlError::internal("this kind of job has no checkpoint"));
+        };
+        // A hold that has expired must stay away.
+        if change.checkpoint.is_none() {
+            txn.put(job_hold_key(self.id), encode_hold(checkpoint.at))?;
         }
+        change.checkpoint = Some(Box::new(checkpoint));
         self.save(txn, job)
     }
 
@@ -65,7 +66,7 @@ impl<H: JobHost> Run<H> {
     pub async fn commit_with(&self, txn: &dyn KvTransaction, keeps_staged: bool) -> SqlResult<()> {
         let mut job = self.lock(txn).await?;
         if keeps_staged {
-            store::take_checkpoint(txn, &mut job).await?;
+            store::remove_checkpoint(txn, &mut job).await?;
         }
         if let Task::Change(change) = &mut job.task {
             change.has_committed = true;

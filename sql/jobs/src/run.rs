@@ -28,6 +28,8 @@ pub struct Run<H: 'static> {
     pub server: Arc<H>,
     pub id: u64,
     pub recovery: u64,
+    /// Its task has room for the checkpoint of a schema change.
+    pub takes_checkpoints: bool,
     claim: u64,
     /// The next heartbeat stores it.
     pub progress: Mutex<Progress>,
@@ -43,6 +45,7 @@ impl<H: JobHost> Run<H> {
             recovery: seen.recovery,
             server,
             id: seen.id,
+            takes_checkpoints: matches!(seen.task, Task::Change(_)),
             claim: seen.claim + 1,
             progress: Mutex::new(seen.progress),
             tracker: seen.task.service().tracker().about(Subject::Job(seen.id)),

@@ -15,7 +15,6 @@ use catalog::builtin::roles::READ_ALL_STATS;
 use core_domain::history::job_hold_key;
 use core_domain::time::cluster_micros;
 use core_domain::{Key, KvTransaction, LockMode, Span, Timeline, Timestamp, WaitPolicy};
-use schema_changes::checkpoint::ChangeCheckpoint;
 use sql_base::records::{claim_record, lock_record, put_record, read_all, read_record, scan};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
@@ -101,22 +100,21 @@ pub fn save(txn: &dyn KvTransaction, job: &Job) -> SqlResult<()> {
 }
 
 /// Removes the checkpoint of a locked job, and its hold on garbage collection. The caller saves the job.
-pub(crate) async fn take_checkpoint(
-    txn: &dyn KvTransaction,
-    job: &mut Job,
-) -> SqlResult<Option<Box<ChangeCheckpoint>>> {
-    let Task::Change(change) = &mut job.task else { return Ok(None) };
+pub(crate) async fn remove_checkpoint(txn: &dyn KvTransaction, job: &mut Job) -> SqlResult<()> {
     let hold = job_hold_key(job.id);
-    if change.checkpoint.is_some() && claim_record::<Timestamp>(txn, &hold).await?.is_some() {
+    if let Task::Change(change) = &mut job.task
+        && change.checkpoint.take().is_some()
+        && claim_record::<Timestamp>(txn, &hold).await?.is_some()
+    {
         txn.delete(hold)?;
     }
-    Ok(change.checkpoint.take())
+    Ok(())
 }
 
 /// The same, and has the staged work erased.
 pub(crate) async fn discard_checkpoint(txn: &dyn KvTransaction, job: &mut Job) -> SqlResult<()> {
-    let steps = take_checkpoint(txn, job).await?.into_iter().flat_map(|own| own.steps);
-    Ok(steps.map(|(_, span)| span).try_for_each(|span| txn.drop_span(&span))?)
+    job.task.staged_spans().try_for_each(|span| txn.drop_span(span))?;
+    remove_checkpoint(txn, job).await
 }
 
 /// Moves a locked job to the history, and forgets the oldest there.

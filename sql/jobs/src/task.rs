@@ -53,6 +53,13 @@ impl Task {
         }
     }
 
+    /// Where a schema change has committed rows that the catalog does not name yet.
+    pub fn staged_spans(&self) -> impl Iterator<Item = &Span> {
+        let checkpoint =
+            if let Self::Change(change) = self { change.checkpoint.as_ref() } else { None };
+        checkpoint.into_iter().flat_map(|own| &own.steps).map(|(_, span)| span)
+    }
+
     /// Jobs with the same queue run one after the other.
     pub fn queue(&self) -> Option<&str> {
         match self {

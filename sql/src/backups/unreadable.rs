@@ -3,6 +3,7 @@
 //! | The keys belong to | The backup |
 //! |---|---|
 //! | A table | Waits, and then fails with the table's name |
+//! | The copy that a job's schema change has staged | Waits, and then fails |
 //! | A table that was dropped since the last backup | Ends the chain: a restore to a time before the drop would lack rows |
 //! | No table | Goes on after them |
 //!
@@ -79,9 +80,13 @@ async fn next_needed_key(
         });
     }
     needed.extend(tables.into_iter().map(|(span, _)| span));
-    // A restore writes its rows before the catalog has their tables.
+    // A restore and a schema change commit their rows before the catalog names their storage.
     let jobs = store::active(&*reading).await?;
-    if !has_no_replica || jobs.iter().any(|job| matches!(job.task, Task::Restore(_))) {
+    needed.extend(jobs.iter().flat_map(|job| job.task.staged_spans()).cloned());
+    if !has_no_replica
+        || needed.iter().any(|span| span.contains(key))
+        || jobs.iter().any(|job| matches!(job.task, Task::Restore(_)))
+    {
         return Err(error);
     }
     Ok(needed.into_iter().map(|span| span.start).filter(|start| start > key).min())

@@ -80,10 +80,7 @@ impl PrivateCatalog {
             return Err(concurrent_change());
         }
         // A new index would hold the results of functions from before the switch.
-        let has_switched = |own: &Arc<catalog::DatabaseDescriptor>| {
-            newer.database(own.oid).is_some_and(|theirs| theirs.results != own.results)
-        };
-        if self.committed.databases().any(has_switched) {
+        if has_switched_results(&self.committed, newer) {
             return Err(concurrent_change());
         }
         let mut merged = Vec::with_capacity(records.len());
@@ -150,6 +147,11 @@ impl CatalogUpdate {
 /// The role without its password and memberships.
 fn attributes(role: &RoleDescriptor) -> RoleDescriptor {
     RoleDescriptor { password: None, member_of: Vec::new(), ..role.clone() }
+}
+
+/// Whether a database has switched to other [results](crate::function_results) of built-in functions.
+pub(crate) fn has_switched_results(older: &Catalog, newer: &Catalog) -> bool {
+    older.databases().any(|own| newer.database(own.oid).is_some_and(|it| it.results != own.results))
 }
 
 fn concurrent_change() -> SqlError {

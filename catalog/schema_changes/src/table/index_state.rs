@@ -2,8 +2,10 @@
 
 use crate::removal::objects;
 use crate::{CatalogChange, Validation};
+use catalog::table::ROWS_INDEX;
 use catalog::{IndexState, Oid, Result};
 use core_domain::{Key, Span, TableId};
+use std::collections::BTreeSet;
 
 /// The caller is responsible for the entries: a new index is not filled by this change any more.
 ///
@@ -69,6 +71,17 @@ pub(crate) fn leave_out_invalid_indexes(
     change: &mut CatalogChange,
     storage: TableId,
 ) -> Result<()> {
+    if let Some(table) = change.catalog.table_by_storage(storage) {
+        // A job may have staged entries under an id that the descriptor has skipped.
+        let ids = table.indexes.iter().map(|index| index.id).chain([ROWS_INDEX, table.next_index]);
+        let ids = Vec::from_iter(ids.collect::<BTreeSet<_>>());
+        let gaps = ids.windows(2).filter(|pair| pair[0] + 1 < pair[1]);
+        let start = |id| Key::index_prefix(storage, id);
+        change
+            .update
+            .dropped_spans
+            .extend(gaps.map(|pair| Span::new(start(pair[0] + 1), start(pair[1]))));
+    }
     while let Some(index) =
         change.catalog.table_by_storage(storage).and_then(|table| table.invalid_index())
     {

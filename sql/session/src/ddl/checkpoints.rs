@@ -37,9 +37,15 @@ impl Checkpoints {
     /// # Errors
     /// 57014 if the session's job is cancelled or taken over.
     pub async fn load(session: &Session, ctx: &ExecContext) -> SqlResult<Option<Self>> {
-        let is_job =
-            online::is_alone(session) || session.job.is_some() && !session.routines.is_nested();
+        let is_job = match &session.job {
+            Some(job) => job.takes_checkpoints && !session.routines.is_nested(),
+            None => online::is_alone(session),
+        };
+        // An event trigger would read at a snapshot from before the staged rows.
+        let needs_own_writes = session.txn.isolation.keeps_snapshot()
+            && !ctx.catalog.event_triggers_of(ctx.database).is_empty();
         if !is_job
+            || needs_own_writes
             || !can_move(session, ctx)
             || !ctx.host.has_feature(Feature::SchemaChangeJobs)
             || session.txn.catalog.is_some()

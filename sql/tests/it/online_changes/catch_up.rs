@@ -263,3 +263,16 @@ async fn a_vector_index_finds_the_rows_that_were_written_during_its_build() {
     says(&mut migrator, &format!("explain {nearest}"), "near").await;
     says(&mut migrator, nearest, "400\n501\n2\n").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_event_trigger_with_a_kept_snapshot_sees_the_rewritten_rows() {
+    let database = Database::new();
+    let setup = "create table t (id int primary key); insert into t select generate_series(1, 50);
+        create table seen (n bigint);
+        create function note() returns event_trigger language plpgsql as $$ begin insert into seen select count(*) from t; end $$;
+        create event trigger note on ddl_command_end execute function note()";
+    let (mut c, _) = migrator_and_writer(&database, setup).await;
+    succeeds(&mut c, "set default_transaction_isolation = 'repeatable read'").await;
+    succeeds(&mut c, "alter table t alter id type bigint").await;
+    says(&mut c, "select 'rows: ' || n from seen", "rows: 50").await;
+}

@@ -68,6 +68,22 @@ fn a_rewrite_begins_again_if_its_function_has_changed(site: Site) {
 }
 
 #[apply(simulated_cluster!)]
+fn a_rewrite_begins_again_once_garbage_collection_has_passed_its_checkpoint(site: Site) {
+    let (nodes, mut client, _change) = begin(site, REWRITE);
+    let first = text(&mut client, "SELECT node_id FROM shanghai.jobs");
+    client.run("ALTER SYSTEM SET job_bytes_per_second = 300");
+    nodes[0].kill();
+    client.until(&format!("SELECT node_id <> {first} FROM shanghai.jobs"), "t");
+    sleep(Duration::from_secs(2));
+    client.run("ALTER SYSTEM SET backup_gc_wait_max = '1s'");
+    sleep(Duration::from_secs(15));
+    client.run("ALTER SYSTEM RESET job_bytes_per_second");
+    sleep(Duration::from_secs(120));
+    client.until(LAST_JOB, "succeeded");
+    assert_eq!(text(&mut client, "SELECT min(n) > 1, bool_and(u = 2 * id) FROM t"), "t|t");
+}
+
+#[apply(simulated_cluster!)]
 fn the_entries_of_a_cancelled_build_do_not_reach_the_next_index(site: Site) {
     let (_, mut client, change) = begin(site, "CREATE INDEX i ON t (u, a)");
     client.run(&format!("SELECT pg_cancel_backend({})", change.pid));
