@@ -1,7 +1,7 @@
 //! Index builds that wait leave room for backups and restores.
 
 use super::{Folder, run};
-use crate::consistency::{ask, until};
+use crate::consistency::until;
 use crate::node;
 use testkit::overtime;
 use testkit::simple_client::{BlockingClient, SimpleClient};
@@ -33,12 +33,8 @@ fn backups_and_restores_run_while_index_builds_are_at_their_limit() {
         let jobs = "SELECT count(*) FROM shanghai.jobs";
         overtime::blocking_until(|| watcher.query(jobs).unwrap()[0] == (n + 1).to_string());
     }
-    let one_more = "CREATE INDEX CONCURRENTLY ON kept (a)";
-    let (outcome, warnings) = ask(&server, one_more);
-    assert!(
-        outcome.is_ok() && format!("{warnings:?}").contains("runs without a job"),
-        "{outcome:?}"
-    );
+    let answer = watcher.query("CREATE INDEX CONCURRENTLY ON kept (a)").unwrap().join("\n");
+    assert!(answer.contains("runs without a job") && answer.ends_with("CREATE INDEX"), "{answer}");
 
     assert_eq!(folder.back_up(&server), "full backup");
     folder.run(&server, "RESTORE TABLE kept FROM $url AS restored");
