@@ -30,6 +30,8 @@ TABLES = [
     "CREATE TABLE t (id int PRIMARY KEY, owner int, code int, n int, note text)",
     "CREATE TABLE entries (id int PRIMARY KEY, t_id int)",
     f"INSERT INTO entries SELECT g, 10 * g FROM generate_series(1, {ROWS // 10}) g",
+    # As frameworks do. Without it, each DELETE from `t` would read all entries.
+    "CREATE INDEX ON entries (t_id)",
 ]
 REFERENCE = "ALTER TABLE entries ADD CONSTRAINT to_t FOREIGN KEY (t_id) REFERENCES t"
 
