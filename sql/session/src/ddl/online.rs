@@ -29,10 +29,6 @@ pub(super) type TableLock = (u32, TableLockMode);
 
 /// Tables that take longer to measure count as large.
 const MEASURING_MAX: Duration = Duration::from_millis(500);
-/// A client waits for the change, so it gets more than `job_time_share`: so many times that for a step that only reads.
-const READING_SHARES: f64 = 3.2;
-/// For a step that writes. The replicas go on working during its pauses.
-const WRITING_SHARES: f64 = 1.6;
 
 /// Whether the statement lets other transactions pass while it waits for a lock.
 pub(super) fn is_polite(session: &Session, plan: &DdlPlan) -> bool {
@@ -215,6 +211,15 @@ pub(super) async fn carry_out(
     Ok(done)
 }
 
+/// So many times `job_time_share`. The more a step writes, the more the replicas go on working during its pauses.
+fn time_shares(kind: ChangeKind) -> f64 {
+    match kind {
+        ChangeKind::Validation => 4.0,
+        ChangeKind::Index(_) | ChangeKind::Reindex(_) => 1.6,
+        ChangeKind::Rewrite => 1.0,
+    }
+}
+
 struct ChangePacer {
     server: Arc<Server>,
     job: Option<Arc<Run<Server>>>,
@@ -235,9 +240,7 @@ impl Pacer for ChangePacer {
         }
         if self.pauses {
             let settings = self.server.settings.current();
-            let only_reads = report.kind == ChangeKind::Validation;
-            let shares = if only_reads { READING_SHARES } else { WRITING_SHARES };
-            self.pacer.pause(&settings, shares, began.elapsed(), bytes).await;
+            self.pacer.pause(&settings, time_shares(report.kind), began.elapsed(), bytes).await;
             admission::controller().admit(admission::Priority::Job).await;
         }
         self.job.iter().for_each(|job| job.tracker.begin_step());
