@@ -258,7 +258,7 @@ impl Feeds {
         mirror.use_machine(session.world.draw() as usize % 60).await?;
         if !self.is_subscribed.get() {
             mirror.create(
-                "CREATE TABLE fed (id bigint PRIMARY KEY, count bigint, spare bigint, extra int, bulk text)",
+                "CREATE TABLE fed (id bigint PRIMARY KEY, count bigint, spare bigint, extra int, stamp float8, bulk text)",
             )
             .await?;
             mirror.create(&format!("CREATE SUBSCRIPTION mirror CONNECTION 'dbname={DATABASE}' PUBLICATION fed WITH (create_slot = false)")).await?;

@@ -48,7 +48,9 @@ impl Workload for Subscribed {
         follower.use_patiently(0).await?;
         for table in tables {
             // With the columns that other workloads add.
-            follower.create(&table.definition("spare bigint, extra int, v text")).await?;
+            follower
+                .create(&table.definition("spare bigint, extra int, stamp float8, v text"))
+                .await?;
         }
         Ok(())
     }
