@@ -49,7 +49,7 @@ pub(crate) fn check_immutable(old: &TableCode, new: &TableCode) -> SqlResult<()>
     }
 }
 
-/// A change must not leave behind expressions, kept as text, that nobody can read any more: the table could not be used.
+/// Fails if the binder can no longer resolve an expression that `table` stores as text. No statement could use such a table.
 pub fn check_texts(table: &Arc<TableDescriptor>, catalog: &Catalog) -> SqlResult<()> {
     let code = TableCode::new(table, catalog)?;
     // The transactions that maintain such an index have no session.
