@@ -26,6 +26,13 @@ pub async fn waiting(
     task
 }
 
+/// A session whose schema changes keep their place in the queue. By default they let others pass after a moment.
+async fn queueing(db: &Database) -> Client {
+    let mut client = db.connect().await;
+    client.expect(&[("set online_schema_changes = off", "SET")]).await;
+    client
+}
+
 const TAKEN: &str = "t\nSELECT 1";
 const NOT_TAKEN: &str = "f\nSELECT 1";
 
@@ -569,7 +576,8 @@ async fn a_schema_change_gets_its_turn_among_readers_and_writers() {
     let mut a = db.connect().await;
     a.run("create table t (id int primary key, n int); insert into t values (1, 10)").await;
     a.expect(&[("begin", "BEGIN"), ("select n from t where id = 1", "10\nSELECT 1")]).await;
-    let change = waiting(&db, db.connect().await, "alter table t add column m int default 5").await;
+    let change =
+        waiting(&db, queueing(&db).await, "alter table t add column m int default 5").await;
     let reader = waiting(&db, db.connect().await, "select * from t where id = 1").await;
     let writer = waiting(&db, db.connect().await, "insert into t (id, n) values (2, 20)").await;
     // Whom the others wait for does not wait for them.
@@ -579,7 +587,7 @@ async fn a_schema_change_gets_its_turn_among_readers_and_writers() {
     assert_eq!(writer.await.unwrap().1, "INSERT 0 1");
     // Who gives up is not waited for.
     a.expect(&[("begin", "BEGIN"), ("select count(*) from t", "2\nSELECT 1")]).await;
-    let mut b = db.connect().await;
+    let mut b = queueing(&db).await;
     b.run("set lock_timeout = 2000").await;
     let change = waiting(&db, b, "truncate t").await;
     let reader = waiting(&db, db.connect().await, "select count(*) from t").await;
@@ -596,7 +604,7 @@ async fn a_queue_for_a_table_makes_no_deadlock() {
     a.run("create table u (id int primary key)").await;
     a.expect(&[("begin", "BEGIN"), ("update t set n = 11", "UPDATE 1")]).await;
     b.expect(&[("begin", "BEGIN"), ("select * from u", "SELECT 0")]).await;
-    let change = waiting(&db, db.connect().await, "alter table u add column m int").await;
+    let change = waiting(&db, queueing(&db).await, "alter table u add column m int").await;
     let b = waiting(&db, b, "update t set n = n + 1").await;
     // Behind the change, which waits for b, which waits for a.
     a.run("set statement_timeout = 5000").await;

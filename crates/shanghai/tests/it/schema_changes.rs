@@ -72,6 +72,8 @@ async fn a_migration_that_writes_rows_ends_beside_writers_of_other_nodes() {
     ask(&mut own, "INSERT INTO t VALUES (1, 1), (2, 2)").await;
     ask(&mut holder, "BEGIN").await;
     ask(&mut holder, "UPDATE t SET a = 10 WHERE id = 1").await;
+    // Otherwise the migration lets the late writer pass after a moment.
+    ask(&mut own, "SET online_schema_changes = off").await;
     ask(&mut own, "BEGIN").await;
     let migrating = tokio::spawn(async move {
         ask(&mut own, "ALTER TABLE t ADD COLUMN b int").await;
