@@ -1,22 +1,15 @@
 //! CREATE and DROP INDEX CONCURRENTLY, and the jobs that nodes of format 8 have stored for them.
 
-use super::{says, succeeds};
+use super::{says, stored_entries, succeeds};
 use crate::harness::{Database, until};
 use catalog::{Catalog, IndexState};
-use core_domain::{Key, Span};
+use core_domain::limits::Limit;
 use jobs::{Goal, IndexTask, Task};
 use schema_changes::CatalogChange;
 use schema_changes::table::index_state::set_index_state;
 
 const TABLE: &str = "create table t (id int primary key, a int); insert into t select i, i from generate_series(1, 500) i";
 const IN_BLOCK: &str = "INDEX CONCURRENTLY cannot run inside a transaction block";
-
-/// How many entries of secondary indexes are stored, once garbage collection has caught up.
-async fn stored_entries(database: &Database) -> usize {
-    database.erase_dropped().await;
-    let is_entry = |key: &Key| key.index().is_some_and(|index| index != catalog::table::ROWS_INDEX);
-    database.stored(Span::all()).await.iter().filter(|(key, _)| is_entry(key)).count()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_build_and_a_drop_leave_no_entries() {
@@ -63,6 +56,8 @@ async fn the_statements_refuse_what_postgresql_refuses() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_index_jobs_of_an_earlier_release_are_finished() {
+    // Their records have no room for a checkpoint.
+    [Limit::OnlineChangeBytes, Limit::CheckpointBytes].into_iter().for_each(Limit::shrink);
     let database = Database::new();
     let (mut c, server) = (database.connect().await, &database.server);
     c.run(TABLE).await;

@@ -3,8 +3,10 @@
 mod blocks;
 mod catch_up;
 mod concurrently;
+mod staged;
 
 use crate::harness::{Client, Database};
+use core_domain::{Key, Span};
 
 /// A session whose changes are online whatever the size of their tables, and another one.
 async fn migrator_and_writer(database: &Database, setup: &str) -> (Client, Client) {
@@ -24,4 +26,11 @@ async fn succeeds(client: &mut Client, sql: &str) -> String {
 async fn says(client: &mut Client, sql: &str, part: &str) {
     let answer = client.run(sql).await;
     assert!(answer.contains(part), "{sql}: {answer}");
+}
+
+/// How many entries of secondary indexes are stored, once garbage collection has caught up.
+async fn stored_entries(database: &Database) -> usize {
+    database.erase_dropped().await;
+    let is_entry = |key: &Key| key.index().is_some_and(|index| index != catalog::table::ROWS_INDEX);
+    database.stored(Span::all()).await.iter().filter(|(key, _)| is_entry(key)).count()
 }
