@@ -12,7 +12,7 @@
 //! change.rs        plan ─▶ CatalogChange ─▶ new catalog, work to do
 //! template.rs      copies the contents of a template database, and what is brought back
 //! converted.rs     copies restored tables whose values name objects by OID
-//! rewrite.rs       copies rewritten tables; pages.rs reads them ahead
+//! rewrite.rs       copies rewritten tables
 //! index_build.rs   fills new indexes; index_check.rs compares one with its table
 //! row_test.rs      tests rows against new constraints
 //! sorter.rs        sorts keys, with spill files; loader.rs writes them
@@ -37,7 +37,6 @@ mod index_check;
 mod loader;
 mod locks;
 mod online;
-mod pages;
 mod programs;
 mod rewrite;
 pub mod role;

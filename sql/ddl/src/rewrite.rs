@@ -7,7 +7,6 @@ mod converter;
 
 use crate::definitions::code_of;
 use crate::loader::Loader;
-use crate::pages::Pages;
 use crate::sorter::Sorter;
 use crate::staging::Output;
 use catalog::{Catalog, IndexId, Oid};
@@ -17,6 +16,7 @@ use core_domain::{Key, ReadAt, ScanOptions, Span};
 use datum::Datum;
 use executor::analyze::rewritten;
 use executor::execution::ExecContext;
+use executor::pages::Pages;
 use executor::statistics::sample::Sample;
 use executor::table_code::{TableCode, TableParts};
 use expr::{BoundCast, Expr, Needs, Position};
@@ -110,7 +110,7 @@ impl Rewriting {
                 (vec![self.from.row_keys.span()], sample)
             }
         };
-        let mut pages = Pages::open(&self.from, unread, ctx)?;
+        let mut pages = Pages::of_spans(&self.from, unread, ctx)?;
         loop {
             let (bytes_max, writer) = (output.bytes_left(), output.writer(ctx).await?);
             let (bytes, rest) =

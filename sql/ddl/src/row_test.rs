@@ -2,8 +2,8 @@
 
 use catalog::{ColumnId, Oid};
 use datum::Datum;
-use executor::access::Cursor;
 use executor::execution::ExecContext;
+use executor::pages::Pages;
 use executor::table_code::TableCode;
 use executor::write::admits;
 use expr::{Expr, Needs};
@@ -108,13 +108,18 @@ impl RowTest {
     ///
     /// # Errors
     /// As [`test`](Self::test).
-    pub async fn test_all(&self, ctx: &ExecContext) -> SqlResult<()> {
-        let mut cursor = Cursor::by_key_prefix(&self.code, &[], ctx.read_at_now().await?)?;
-        while let Some(page) =
-            cursor.next_for(ctx, &self.columns, usize::MAX, || self.needs()).await?
-        {
-            ctx.note_page(&page).await?;
-            page.iter().try_for_each(|found| self.test(&found.row, ctx))?;
+    pub async fn test_all(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
+        let (code, now) = (&self.code, ctx.read_at_now().await?);
+        let mut pages = Pages::of_columns(code, &self.columns, now, ctx)?;
+        let mut row = vec![Datum::Null; code.width()];
+        while let Some(mut hits) = pages.next().await? {
+            ctx.note_work(hits.left(), hits.bytes()).await?;
+            while hits.prepare(code, None, ctx.values_at(now), || self.needs()).await? {
+                while let Some(hit) = hits.take(code)? {
+                    hit.decode(&self.columns, &mut row)?;
+                    self.test(&row, ctx)?;
+                }
+            }
         }
         Ok(())
     }

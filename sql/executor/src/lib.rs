@@ -24,6 +24,7 @@
 //!   large_objects      connects statements to the crate of that name
 //!   row_locks          errors and clean-up of row locks
 //!   partitions         the partitions that a statement needs
+//!   pages              reads a table ahead of a schema change
 //!   access             the rows of a table, by keys and spans of an index
 //!   inverted, vector_index  the same by those kinds of index
 //!   execution          operators' interface and contexts; traits for the session and the vectorized executor
@@ -72,6 +73,7 @@ pub mod large_values;
 pub mod nested;
 pub mod number_blocks;
 pub mod oltp;
+pub mod pages;
 mod partitions;
 pub mod parts;
 pub mod point;

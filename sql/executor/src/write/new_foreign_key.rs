@@ -8,11 +8,13 @@ use super::children::Children;
 use super::periods::Coverage;
 use super::referential::{counterpart, no_parent, parent_key, parent_of, parents_wanted, same};
 use super::writer::Writer;
-use crate::access::Cursor;
 use crate::execution::ExecContext;
+use crate::pages::Pages;
 use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
-use core_domain::Key;
+use core_domain::{Key, ReadAt};
+use datum::Datum;
+use expr::Needs;
 use parking_lot::Mutex;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
@@ -88,28 +90,50 @@ impl NewForeignKey {
     /// # Errors
     /// 23503.
     pub async fn check_all(&self, ctx: &Arc<ExecContext>) -> SqlResult<()> {
-        let Self { child, constraint, key, parent, .. } = self;
-        let (now, writer) = (ctx.read_at_now().await?, Writer::new(ctx, child.clone()));
-        let mut cursor = Cursor::by_key_prefix(child, &[], now)?;
-        while let Some(page) = cursor.next(ctx, &self.columns, usize::MAX).await? {
-            ctx.note_page(&page).await?;
-            if key.has_period {
-                let coverage = Coverage::new(ctx, child, constraint, key)?;
-                Box::pin(coverage.check_rows(&page, None)).await?;
-                continue;
-            }
-            let rows = page.iter().map(|found| &found.row).enumerate();
-            let mut wanted = parents_wanted(&writer, constraint, key, parent, rows)?;
-            self.met.lock().keep_new(&mut wanted)?;
-            let mut wanted = Vec::from_iter(wanted.into_iter().map(|(key, (_, row))| (key, row)));
-            wanted.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-            let (keys, rows): (Vec<Key>, Vec<&Row>) = wanted.into_iter().unzip();
-            let there = ctx.txn.multi_get(&keys, now).await?;
-            if let Some(at) = there.iter().position(Option::is_none) {
-                return Err(no_parent(ctx, child, constraint, key, parent, rows[at]));
+        let (child, columns, now) = (&self.child, &self.columns, ctx.read_at_now().await?);
+        let mut pages = Pages::of_columns(child, columns, now, ctx)?;
+        // The rows are allocated once, for the longest page.
+        let mut rows = Vec::<Row>::new();
+        let needs = || Needs::columns(columns.iter().copied());
+        while let Some(mut hits) = pages.next().await? {
+            ctx.note_work(hits.left(), hits.bytes()).await?;
+            while hits.prepare(child, None, ctx.values_at(now), needs).await? {
+                let mut count = 0;
+                while let Some(hit) = hits.take(child)? {
+                    if count == rows.len() {
+                        rows.push(vec![Datum::Null; child.width()]);
+                    }
+                    hit.decode(columns, &mut rows[count])?;
+                    count += 1;
+                }
+                self.check_children(&rows[..count], now, ctx).await?;
             }
         }
         Ok(())
+    }
+
+    async fn check_children(
+        &self,
+        rows: &[Row],
+        read_at: ReadAt,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<()> {
+        let Self { child, constraint, key, parent, .. } = self;
+        if key.has_period {
+            let coverage = Coverage::new(ctx, child, constraint, key)?;
+            return Box::pin(coverage.check_rows(rows, None)).await;
+        }
+        let writer = Writer::new(ctx, child.clone());
+        let mut wanted = parents_wanted(&writer, constraint, key, parent, rows.iter().enumerate())?;
+        self.met.lock().keep_new(&mut wanted)?;
+        let mut wanted = Vec::from_iter(wanted.into_iter().map(|(key, (_, row))| (key, row)));
+        wanted.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
+        let (keys, rows): (Vec<Key>, Vec<&Row>) = wanted.into_iter().unzip();
+        let there = ctx.txn.multi_get(&keys, read_at).await?;
+        match there.iter().position(Option::is_none) {
+            Some(at) => Err(no_parent(ctx, child, constraint, key, parent, rows[at])),
+            None => Ok(()),
+        }
     }
 
     /// Notes the old and the new version of a child.

@@ -85,15 +85,17 @@ impl<'a> Coverage<'a> {
                 continue;
             }
             let children = Children::new(self.child, &self.columns, &values).overlapping();
-            self.check_rows(&children.find(self.ctx).await?, gone.as_ref()).await?;
+            let rows =
+                Vec::from_iter(children.find(self.ctx).await?.into_iter().map(|own| own.row));
+            self.check_rows(&rows, gone.as_ref()).await?;
         }
         Ok(())
     }
 
     /// # Errors
     /// 23503, as `gone` words it if a parent's change is the cause.
-    pub async fn check_rows(&self, children: &[Found], gone: Option<&SqlError>) -> SqlResult<()> {
-        for Found { row, .. } in children {
+    pub async fn check_rows(&self, children: &[Row], gone: Option<&SqlError>) -> SqlResult<()> {
+        for row in children {
             if needs_parent(self.child, self.constraint, self.key, &self.columns, row)? {
                 let values: Row = self.columns.iter().map(|at| row[*at].clone()).collect();
                 self.require_covered(&values, gone).await?;

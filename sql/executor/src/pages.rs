@@ -1,10 +1,10 @@
 //! The rows of a table in key order, read by another task while the caller works on the page before.
 
-use core_domain::Span;
-use executor::access::Cursor;
-use executor::execution::{ExecContext, readers_max};
-use executor::hits::Hits;
-use executor::table_code::TableCode;
+use crate::access::Cursor;
+use crate::execution::{ExecContext, readers_max};
+use crate::hits::Hits;
+use crate::table_code::TableCode;
+use core_domain::{ReadAt, Span};
 use sql_base::cpu::supervised;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 const PAGE_ROWS: usize = 4096;
 const PAGES_AHEAD: usize = 4;
 
-pub(super) struct Pages {
+pub struct Pages {
     ctx: Arc<ExecContext>,
     source: Source,
 }
@@ -25,19 +25,40 @@ enum Source {
 }
 
 impl Pages {
+    /// The whole rows in `spans`.
+    ///
     /// # Errors
     /// Only internal ones.
-    pub fn open(
+    pub fn of_spans(
         code: &Arc<TableCode>,
         spans: Vec<Span>,
         ctx: &Arc<ExecContext>,
     ) -> SqlResult<Self> {
-        let (mut cursor, ctx) = (Cursor::by_key_prefix(code, &[], ctx.newest())?, ctx.clone());
+        let mut cursor = Cursor::by_key_prefix(code, &[], ctx.newest())?;
         cursor.read_instead(spans);
+        Ok(Self::open(cursor, code, ctx.clone()))
+    }
+
+    /// All rows. Other nodes send only the columns `ordinals`.
+    ///
+    /// # Errors
+    /// Only internal ones.
+    pub fn of_columns(
+        code: &Arc<TableCode>,
+        ordinals: &[usize],
+        read_at: ReadAt,
+        ctx: &Arc<ExecContext>,
+    ) -> SqlResult<Self> {
+        let mut cursor = Cursor::by_key_prefix(code, &[], read_at)?;
+        cursor.push_down_part(None, ordinals, ctx);
+        Ok(Self::open(cursor, code, ctx.clone()))
+    }
+
+    fn open(mut cursor: Cursor, code: &TableCode, ctx: Arc<ExecContext>) -> Self {
         // A read of the transaction's own rows waits for its parts in flight, which must not happen beside its writes.
         let has_own_rows = ctx.txn.may_have_written(&code.row_keys.span());
         if has_own_rows || ctx.calls_routines || readers_max(&ctx) == 1 {
-            return Ok(Self { ctx, source: Source::Direct(Box::new(cursor)) });
+            return Self { ctx, source: Source::Direct(Box::new(cursor)) };
         }
         let ((sender, pages), mut reader) = (mpsc::channel(PAGES_AHEAD), JoinSet::new());
         let own = ctx.clone();
@@ -50,7 +71,7 @@ impl Pages {
             }
             Ok(())
         }));
-        Ok(Self { ctx, source: Source::Ahead { pages, reader } })
+        Self { ctx, source: Source::Ahead { pages, reader } }
     }
 
     /// `None` at the end.
