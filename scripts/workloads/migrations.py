@@ -15,7 +15,8 @@ import report
 import rounds
 import settings
 import tools
-from processes import Programs, cluster
+import usage
+from processes import SETTLE_SECONDS, Node, Programs, cluster
 from servers import Server, Session, StatementError
 from uptime_clients import DJANGO_VERSION, PSYCOPG_VERSION
 
@@ -69,19 +70,18 @@ class Writes:
 
 def run(programs: Programs) -> None:
     with cluster(programs.binary, 3) as nodes:
-        servers = [node.server for node in nodes]
-        load(servers[0])
-        first = servers[0]
+        first = nodes[0].server
+        load(first)
         for change in filter(lambda own: settings.QUERIES in own.name, CHANGES):
             first.psql("-c", change.setup)
             ways = {change.name: partial(first.psql, "-c", change.sql)}
             if "CONCURRENTLY" not in change.sql:
                 ways[f"{change.name}, in a block"] = partial(first.psql, "-c", "BEGIN", "-c", change.sql, "-c", "COMMIT")
-            measure(ways, change.reverse, servers)
+            measure(ways, change.reverse, nodes)
         for name, (command, reverse) in frameworks().items():
             if settings.QUERIES in name:
                 arguments = [*command, first.parameter("port"), first.parameter("dbname")]
-                measure({name: partial(subprocess.run, arguments, check=True)}, reverse, servers)
+                measure({name: partial(subprocess.run, arguments, check=True)}, reverse, nodes)
 
 
 def frameworks() -> dict[str, tuple[list[str], str]]:
@@ -110,11 +110,15 @@ def load(server: Server) -> None:
     server.psql("-c", "ANALYZE")
 
 
-def measure(ways: Mapping[str, Callable[[], object]], reverse: str, servers: list[Server]) -> None:
-    first = servers[0]
+def measure(ways: Mapping[str, Callable[[], object]], reverse: str, nodes: list[Node]) -> None:
+    first, servers = nodes[0].server, [node.server for node in nodes]
+    # The compactions of one change must not slow the next, or the writers before it.
+    settle = partial(usage.become_idle, [node.pid for node in nodes], SETTLE_SECONDS)
+    settle()
     quiet = rounds.seconds_of(next(iter(ways.values())))
     first.psql("-c", reverse)
     for name, change in ways.items():
+        settle()
         with writing(servers) as writes:
             # The first second fills caches.
             time.sleep(1)

@@ -23,8 +23,6 @@ NODES = 3
 SHARE_MAX = 0.5
 TOTAL_RATIO_MAX = 1.5
 WARM_UP_ROUNDS = 2
-# Of a core. A node that uses more without a client is still compacting or catching up.
-IDLE_SHARE_MAX = 0.1
 
 
 @dataclass(frozen=True)
@@ -53,18 +51,10 @@ def run(programs: Programs) -> None:
 def rounds(binary: str, asked: Sequence[Query]) -> tuple[list[Round], list[Round]]:
     scale = settings.TPCH_SCALE
     with tpch_nodes.loaded(binary, 1, scale) as one, tpch_nodes.loaded(binary, NODES, scale) as three:
-        wait_until_idle(one + three)
+        if not usage.become_idle([node.pid for node in one + three], SETTLE_SECONDS):
+            report.line("tpch_cluster", f"the nodes are still busy after {SETTLE_SECONDS} s, which adds to their CPU time")
         pairs = [(run_round(one, asked), run_round(three, asked)) for _ in range(WARM_UP_ROUNDS + settings.LONG_ROUNDS)]
     return [alone for alone, _ in pairs], [together for _, together in pairs]
-
-
-def wait_until_idle(nodes: Sequence[Node]) -> None:
-    for _ in range(SETTLE_SECONDS):
-        before = cpu_seconds(nodes)
-        time.sleep(1)
-        if max(cpu_seconds_since(before, nodes)) <= IDLE_SHARE_MAX:
-            return
-    report.line("tpch_cluster", f"the nodes are still busy after {SETTLE_SECONDS} s, which adds to their CPU time")
 
 
 def run_round(nodes: Sequence[Node], asked: Sequence[Query]) -> Round:

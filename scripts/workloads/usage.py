@@ -6,6 +6,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+# Of a core. A node that uses more without a client is still compacting or catching up.
+IDLE_SHARE_MAX = 0.1
+
 
 def cpu_seconds(pid: int) -> float:
     """Of all its threads. The clock's id is what clock_getcpuclockid(3) gives on Linux."""
@@ -16,6 +19,11 @@ def cpu_seconds_during(pids: Sequence[int], work: Callable[[], object]) -> list[
     before = [cpu_seconds(pid) for pid in pids]
     work()
     return [cpu_seconds(pid) - earlier for pid, earlier in zip(pids, before, strict=True)]
+
+
+def become_idle(pids: Sequence[int], seconds_max: int) -> bool:
+    """Waits for a second in which all of these processes are idle."""
+    return any(max(cpu_seconds_during(pids, lambda: time.sleep(1))) <= IDLE_SHARE_MAX for _ in range(seconds_max))
 
 
 def megabytes(pid: int, field: str = "VmRSS", file: str = "status") -> float:
