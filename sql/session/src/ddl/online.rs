@@ -216,7 +216,7 @@ fn time_shares(kind: ChangeKind) -> f64 {
     match kind {
         ChangeKind::Validation => 4.0,
         ChangeKind::Index(_) | ChangeKind::Reindex(_) => 1.6,
-        ChangeKind::Rewrite => 1.0,
+        ChangeKind::Rewrite => 0.6,
     }
 }
 
