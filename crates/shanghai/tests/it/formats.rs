@@ -131,6 +131,10 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
             let deletions = "SELECT count(*) FILTER (WHERE get_byte(data, 0) = ascii('D') AND length(data) > 100000)
                 FROM pg_logical_slot_get_binary_changes('wide', NULL, NULL, 'proto_version', '1', 'publication_names', 'wide')";
             assert_eq!(psql(&guarded, deletions).trim(), "40");
+            let resumed = "SELECT pg_typeof(id), count(*) FROM resumed GROUP BY 1";
+            until("the stored job has ended", &guarded, resumed, |rows| rows == "bigint|101");
+            psql(&guarded, "UNDROP TABLE dropped");
+            assert_eq!(psql(&guarded, "TABLE dropped").trim(), "7");
         }
 
         let shop = node.server().with_database("shop");
