@@ -12,6 +12,7 @@ import cold
 import distance
 import encryption
 import events
+import everyday
 import expiry
 import failover
 import feeds
@@ -55,6 +56,7 @@ WORKLOADS: dict[str, Workload] = {
     "shop": shop.run,
     "growth": shop.run_growth,
     "applications": applications.run,
+    "everyday": everyday.run,
     "calls": calls.run,
     "catalogs": catalogs.run,
     "overload": overload.run,
@@ -97,6 +99,7 @@ STANDARD: dict[str, Part] = {
     "traffic": traffic.run,
 }
 ONLY_IF_NAMED: dict[str, Part] = {
+    "everyday": on_new_servers(everyday.run),
     "events": on_new_servers(events.run),
     "tpch_cluster": tpch_cluster.run,
     "tpch_large": tpch_large.run,

@@ -1,4 +1,4 @@
-"""Times read-only queries on both servers, one client each, and compares their answers.
+"""Times queries on both servers, one client each, and compares their answers.
 
 A query file holds entries such as this one, where `:user` is a parameter:
 
@@ -7,6 +7,9 @@ A query file holds entries such as this one, where `:user` is a parameter:
 
 Every execution draws new values, and both servers get the same ones. Answers must be equal as text
 and in order, so each query needs a total order.
+
+An entry may have several statements, on adjacent lines, which share their values. Those that begin with
+`/* untimed */` run for all executions of a round before the round begins.
 """
 
 import random
@@ -15,7 +18,7 @@ import statistics
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import zip_longest
+from itertools import product, zip_longest
 
 import report
 import settings
@@ -24,7 +27,7 @@ from servers import (
     HERE,
     QUERY_CANCELED,
     Pair,
-    Result,
+    Rows,
     Server,
     Session,
     StatementError,
@@ -35,6 +38,7 @@ from servers import (
 WARM_UP_EXECUTIONS_MAX = 8
 WARM_UP_SECONDS = 0.5
 ROUND_EXECUTIONS_MAX = 2000
+UNTIMED = "/* untimed */"
 PARAMETER = re.compile(r"(?<![:\w]):([a-z_]+)")
 
 # A list stands for several parameters, as in an IN list.
@@ -51,12 +55,23 @@ class Query:
 
 
 @dataclass(frozen=True)
-class Execution:
-    """One query with its values: as text with literals, and as a statement with parameters."""
+class Step:
+    """One statement with its values: as text with literals, and as a named statement with parameters."""
 
+    name: bytes
     text: bytes
     statement: bytes
     values: list[bytes]
+
+
+@dataclass(frozen=True)
+class Execution:
+    untimed: list[Step]
+    timed: list[Step]
+
+    @property
+    def text(self) -> bytes:
+        return b"; ".join(step.text for step in self.timed)
 
 
 class DifferentAnswers(Exception):
@@ -65,7 +80,7 @@ class DifferentAnswers(Exception):
 
 def read(file: str) -> list[Query]:
     """The file's queries whose names match QUERIES."""
-    entries = re.findall(r"^-- name: (\w+)(, few rows)?\n(.*?);$", (HERE / file).read_text(), re.MULTILINE | re.DOTALL)
+    entries = re.findall(r"^-- name: (\w+)(, few rows)?\n(.*?);$(?!\n[\w/])", (HERE / file).read_text(), re.MULTILINE | re.DOTALL)
     return [Query(name, sql, bool(few)) for name, few, sql in entries if re.search(settings.QUERIES, name)]
 
 
@@ -109,9 +124,8 @@ class Measurement:
     def series(self, rounds: int = settings.ROUNDS, seconds: float = settings.QUERY_SECONDS) -> Pair[Series]:
         """Seconds per execution: of the first one, and in each round after a warm-up."""
         if self.prepared:
-            statement = self.draw().statement
-            for session in self.sessions:
-                session.prepare(b"query", statement)
+            for session, step in product(self.sessions, self.draw().timed):
+                session.prepare(step.name, step.statement)
         first = self.run(1)
         # If a query is slow on both servers, its first run is warm-up enough.
         warm_up = [first if min(first) >= WARM_UP_SECONDS else self.run(1)]
@@ -126,34 +140,44 @@ class Measurement:
         batch = [self.draw() for _ in range(count)]
         postgresql_seconds, expected = self.timed(self.sessions.postgresql, batch)
         shanghai_seconds, actual = self.timed(self.sessions.shanghai, batch)
-        for number, (left, right) in enumerate(zip_longest(rows_of(expected), rows_of(actual)), 1):
+        for number, (left, right) in enumerate(zip_longest(expected, actual), 1):
             if left != right:
                 sql = " ".join(batch[-1].text.decode().split())
                 raise DifferentAnswers(f"DIFFERENT ANSWERS: row {number} is {left} on postgresql and {right} on shanghai: {sql}")
         return Pair(postgresql_seconds / count, shanghai_seconds / count)
 
-    def timed(self, session: Session, batch: Sequence[Execution]) -> tuple[float, Result]:
+    def timed(self, session: Session, batch: Sequence[Execution]) -> tuple[float, Rows]:
+        for execution in batch:
+            for step in execution.untimed:
+                session.execute(step.text)
         start = time.perf_counter()
         for execution in batch:
-            result = (
-                session.execute_prepared(b"query", execution.values)
-                if self.prepared
-                else session.execute(execution.text)
-            )
-        return time.perf_counter() - start, result
+            results = [
+                session.execute_prepared(step.name, step.values) if self.prepared else session.execute(step.text)
+                for step in execution.timed
+            ]
+        return time.perf_counter() - start, [row for result in results for row in rows_of(result)]
 
     def draw(self) -> Execution:
-        literals, placeholders = {}, {}
-        values: list[bytes] = []
-        for name in dict.fromkeys(PARAMETER.findall(self.query.sql)):
-            drawn = self.parameters[name](self.random)
-            items: Sequence[int | float | str] = drawn if isinstance(drawn, list) else [drawn]
-            literals[name] = ", ".join(map(literal, items))
-            placeholders[name] = ", ".join(f"${len(values) + number + 1}" for number in range(len(items)))
-            values += (str(item).encode() for item in items)
-        text = PARAMETER.sub(lambda match: literals[match[1]], self.query.sql)
-        statement = PARAMETER.sub(lambda match: placeholders[match[1]], self.query.sql)
-        return Execution(text.encode(), statement.encode(), values)
+        drawn = {name: self.parameters[name](self.random) for name in dict.fromkeys(PARAMETER.findall(self.query.sql))}
+        execution = Execution([], [])
+        for number, sql in enumerate(self.query.sql.split(";\n")):
+            (execution.untimed if sql.startswith(UNTIMED) else execution.timed).append(filled(b"query%d" % number, sql, drawn))
+        return execution
+
+
+def filled(step_name: bytes, sql: str, drawn: Mapping[str, Value]) -> Step:
+    literals, placeholders = {}, {}
+    values: list[bytes] = []
+    for name in dict.fromkeys(PARAMETER.findall(sql)):
+        value = drawn[name]
+        items: Sequence[int | float | str] = value if isinstance(value, list) else [value]
+        literals[name] = ", ".join(map(literal, items))
+        placeholders[name] = ", ".join(f"${len(values) + number + 1}" for number in range(len(items)))
+        values += (str(item).encode() for item in items)
+    text = PARAMETER.sub(lambda match: literals[match[1]], sql)
+    statement = PARAMETER.sub(lambda match: placeholders[match[1]], sql)
+    return Step(step_name, text.encode(), statement.encode(), values)
 
 
 def literal(value: float | str) -> str:
