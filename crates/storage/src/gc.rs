@@ -18,7 +18,8 @@
 //! tombstone may go only when no older version can exist at any level (protocol.md, rule 16). So the
 //! compaction only notes where tombstones are. A sweep then reads these keys through all levels, and
 //! deletes a tombstone and everything older in one batch; RocksDB carries that to every level.
-//! Where a sweep deleted much, the span is compacted at once, or scans would step over the traces.
+//! Where a sweep deleted much, the span is compacted at once, or scans would step over the traces. A flush sees only the keys that
+//! were written, so its run may span a large table with few tombstones. Such a span is not compacted, and is swept less often.
 //!
 //! A dropped table is not swept: one deletion covers all of its span. Files that held nothing else are deleted by the
 //! next round; what others still hold of it goes when they are rewritten, at once only if it is much.
@@ -44,6 +45,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 /// Where the marks lie in [`Cf::Local`], and in the chunks of a range's snapshot.
 pub const MARKS_KEY: &[u8] = b"gc/marks";
@@ -56,9 +58,13 @@ const RUNS_MAX: usize = 4096;
 const BATCH_VERSIONS_MAX: usize = 1000;
 /// Keys looked at under one lock of a sweep.
 const BATCH_KEYS_MAX: usize = 10_000;
-/// A sweep that deleted so many versions is followed by a compaction of its span.
+/// A batch is *dense* if it deletes a version for so many keys.
+const DENSE_KEYS_PER_VERSION_MAX: usize = 10;
+/// The next sweep of a run waits so long for each key of the other batches: about a hundred times what it takes to read one.
+const DELAY_PER_KEY: Duration = Duration::from_micros(30);
+/// Neighbouring dense batches that deleted so many versions are followed by a compaction of their span.
 const COMPACT_VERSIONS_MIN: u64 = 1000;
-/// While space is low, so is one that deleted so many bytes.
+/// While space is low, so is any sweep that deleted so many versions, or so many bytes.
 const COMPACT_BYTES_MIN: u64 = 256 << 10;
 /// A sweep takes room until its span is compacted. While space is low, it stops for that after so many batches,
 const LOW_SPACE_BATCHES_MAX: usize = 256;
@@ -116,11 +122,14 @@ pub struct Run {
     /// Of the tombstones' commits.
     pub oldest: Timestamp,
     pub newest: Timestamp,
+    /// The lowest threshold at which it is swept again, unless space is low.
+    not_before: Timestamp,
 }
 
 impl Run {
     pub fn new(encoded: Vec<u8>, commit: Timestamp) -> Self {
-        Self { start: encoded.clone(), end: encoded, tombstones: 1, oldest: commit, newest: commit }
+        let (start, end, not_before) = (encoded.clone(), encoded, Timestamp::default());
+        Self { start, end, tombstones: 1, oldest: commit, newest: commit, not_before }
     }
 
     /// Takes `other` in, and whatever lies between.
@@ -134,6 +143,7 @@ impl Run {
         self.tombstones += other.tombstones;
         self.oldest = self.oldest.min(other.oldest);
         self.newest = self.newest.max(other.newest);
+        self.not_before = self.not_before.max(other.not_before);
     }
 
     /// The threshold at which about half of it can go: a sweep costs as much as it brings.
@@ -260,8 +270,11 @@ impl Garbage {
         self.stepped.fetch_add(steps, Ordering::Relaxed);
     }
 
-    fn take_ripe(&self, threshold: Timestamp) -> Vec<Run> {
-        self.runs.lock().extract_if(.., |run| run.ripe_at() <= threshold).collect()
+    fn take_ripe(&self, threshold: Timestamp, is_space_low: bool) -> Vec<Run> {
+        let is_ripe = |run: &mut Run| {
+            run.ripe_at() <= threshold && (is_space_low || run.not_before <= threshold)
+        };
+        self.runs.lock().extract_if(.., is_ripe).collect()
     }
 }
 
@@ -299,19 +312,20 @@ pub fn collect(engine: &dyn Engine) -> StorageResult<u64> {
     // First, because deleting files needs no room.
     give_back(engine, is_space_low)?;
     engine.reclaim()?;
-    let (mut dropped, mut sparse) = (0, Vec::new());
-    for mut run in garbage.take_ripe(threshold) {
+    let (mut dropped, mut thinned) = (0, Vec::new());
+    for mut run in garbage.take_ripe(threshold, is_space_low) {
         let swept = sweep(engine, &mut run, threshold, is_space_low)?;
         dropped += swept.versions;
-        if swept.versions >= COMPACT_VERSIONS_MIN
-            || is_space_low && swept.bytes >= COMPACT_BYTES_MIN
-        {
-            sparse.push(run);
+        if !is_space_low {
+            let dense = swept.dense.into_iter().filter(|(_, count)| *count >= COMPACT_VERSIONS_MIN);
+            thinned.extend(dense.map(|(bounds, _)| bounds));
+        } else if swept.versions >= COMPACT_VERSIONS_MIN || swept.bytes >= COMPACT_BYTES_MIN {
+            thinned.push((run.start.clone(), run.upper()));
         }
     }
     // Afterwards: the first one flushes the memory tables, the next ones find nothing in them.
-    for run in sparse {
-        engine.compact(Cf::Data, &run.start, &run.upper())?;
+    for (start, end) in thinned {
+        engine.compact(Cf::Data, &start, &end)?;
     }
     if let Some(cache) = engine.row_cache() {
         cache.sweep_some();
@@ -385,6 +399,23 @@ fn take_emptied(engine: &dyn Engine, is_space_low: bool) -> StorageResult<Vec<Bo
 struct Swept {
     versions: u64,
     bytes: u64,
+    /// The spans of neighbouring dense batches, each with its deleted versions.
+    dense: Vec<(Bounds, u64)>,
+    /// The keys of the other batches.
+    other_keys: usize,
+}
+
+impl Swept {
+    fn add_batch(&mut self, (start, end): Bounds, keys: usize, versions: usize) {
+        self.versions += versions as u64;
+        match self.dense.last_mut() {
+            _ if versions * DENSE_KEYS_PER_VERSION_MAX < keys => self.other_keys += keys,
+            Some(((_, last), count)) if *last == start => {
+                (*last, *count) = (end, *count + versions as u64)
+            }
+            _ => self.dense.push(((start, end), versions as u64)),
+        }
+    }
 }
 
 /// Deletes every tombstone of `run` that is the newest version at or below `threshold`, together
@@ -410,22 +441,37 @@ fn sweep(
         }
         let _alone = garbage.rewriting();
         let mut batch = WriteBatch::new();
-        from =
-            gather(engine, lower, run.upper(), threshold, &mut batch, &mut left, &mut swept.bytes)?;
-        swept.versions += batch.ops().len() as u64;
+        let (next, keys) = gather(
+            engine,
+            lower.clone(),
+            run.upper(),
+            threshold,
+            &mut batch,
+            &mut left,
+            &mut swept.bytes,
+        )?;
+        swept.add_batch(
+            (lower, next.clone().unwrap_or_else(|| run.upper())),
+            keys,
+            batch.ops().len(),
+        );
+        from = next;
         batches += 1;
         if !batch.is_empty() {
             engine.write(batch, false)?;
         }
     }
     garbage.dropped.fetch_add(swept.versions, Ordering::Relaxed);
-    if let Some(left) = left {
+    if let Some(mut left) = left {
+        if swept.other_keys >= BATCH_KEYS_MAX {
+            left.not_before = threshold.plus(DELAY_PER_KEY.mul_f64(swept.other_keys as f64));
+        }
         garbage.note(left);
     }
     Ok(swept)
 }
 
-/// One batch of a sweep; where the next one begins. Tombstones that are too young are added to
+/// One batch of a sweep. Returns where the next one begins, and how many keys it has read. Tombstones that are too young are added to
 /// `left`.
 fn gather(
     engine: &dyn Engine,
@@ -435,7 +481,7 @@ fn gather(
     batch: &mut WriteBatch,
     left: &mut Option<Run>,
     deleted_bytes: &mut u64,
-) -> StorageResult<Option<Vec<u8>>> {
+) -> StorageResult<(Option<Vec<u8>>, usize)> {
     let options =
         IterOptions { lower: Some(lower), upper: Some(upper), bulk: true, ..Default::default() };
     let mut cursor = engine.iter(Cf::Data, options);
@@ -450,7 +496,7 @@ fn gather(
         }
         if key.enter(at) {
             if keys >= BATCH_KEYS_MAX || batch.ops().len() >= BATCH_VERSIONS_MAX {
-                return Ok(Some(at.to_vec()));
+                return Ok((Some(at.to_vec()), keys));
             }
             keys += 1;
             deleting = false;
@@ -483,7 +529,7 @@ fn gather(
         cursor.next();
     }
     cursor.status()?;
-    Ok(None)
+    Ok((None, keys))
 }
 
 pub(crate) fn is_tombstone(stored: &[u8]) -> bool {

@@ -295,6 +295,34 @@ fn a_queue_is_polled_in_few_steps_after_many_rows_have_passed_through() {
 }
 
 #[test]
+fn scattered_tombstones_do_not_have_their_table_compacted_or_swept_all_the_time() {
+    let engine = &CrashEngine::new();
+    let key = |n: u64| n.to_be_bytes();
+    let collect_at = |threshold: Timestamp| {
+        gc::raise(engine, Marks { threshold, ..Marks::default() }).unwrap();
+        gc::collect(engine).unwrap()
+    };
+    (0..60_000).for_each(|n| put(engine, &key(n), 10, Some(b"x")));
+    // Only a compaction drops the versions that these replace.
+    let (among_few, among_many) = (20_001, 50_500);
+    [among_few, among_many].into_iter().for_each(|n| put(engine, &key(n), 12, Some(b"y")));
+    let scattered = (0..40_000).step_by(50).map(|n| (n, 20));
+    let adjacent = (50_000..52_000).filter(|n| *n != among_many).map(|n| (n, 20));
+    let mut run = Run::new(keyspace::encode_key(&key(0)), Timestamp(20));
+    for (n, commit) in scattered.chain(adjacent).chain([(7, 40), (59_000, 40)]) {
+        put(engine, &key(n), commit, None);
+        run.join(&Run::new(keyspace::encode_key(&key(n)), Timestamp(commit)));
+    }
+    engine.garbage().note(run);
+
+    assert_eq!(collect_at(Timestamp(30)), 2 * (800 + 1999));
+    let has_old = |n| stored(engine, Cf::Data).contains(&version_key(&key(n), Timestamp(10)));
+    assert_eq!((has_old(among_few), has_old(among_many)), (true, false));
+    assert_eq!(collect_at(Timestamp(50)), 0);
+    assert_eq!(collect_at(Timestamp(50).plus(std::time::Duration::from_secs(2))), 4);
+}
+
+#[test]
 fn a_leap_is_the_same_in_both_directions() {
     both(|engine| {
         for n in 0..100u64 {
