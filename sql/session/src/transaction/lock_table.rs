@@ -126,7 +126,6 @@ pub(crate) async fn hold_strongly(
     if locks.is_empty() {
         return Ok(());
     }
-    let is_alone = ctx.txn.is_alone().await?;
     let (core, server) = (session.core.clone(), session.server.clone());
     let guards = session.txn.guards(&server, ctx.txn.id().0);
     if is_polite {
@@ -140,21 +139,21 @@ pub(crate) async fn hold_strongly(
             guards.hold(table, mode, &*core, ctx.limits).await?;
         }
     }
-    enforce(session, &locks, is_alone, &*ctx.txn, ctx.limits).await
+    enforce(session, &locks, &*ctx.txn, ctx.limits).await
 }
 
-/// The transaction has just acquired the strong `locks`. `is_alone`: no other node has ever joined.
+/// The transaction has just acquired the strong `locks`.
 ///
 /// # Errors
 /// What ends a lock wait.
 pub(super) async fn enforce(
     session: &mut Session,
     locks: &[(u32, TableLockMode)],
-    is_alone: bool,
     txn: &dyn KvTransaction,
     limits: Limits,
 ) -> SqlResult<()> {
-    if !is_alone {
+    // Not before the wait for the locks: from here on no second node can join.
+    if !txn.is_alone().await? {
         return record_locks(session, txn, true).await.map(drop);
     }
     // Recording does this too.

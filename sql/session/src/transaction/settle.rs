@@ -163,13 +163,12 @@ async fn lock_and_catch_up(
         let against_writers = locks.iter().map(|(table, _)| (*table, TableLockMode::Share));
         let brake = guards.wanted(&Vec::from_iter(against_writers), &*core);
         let wanted = guards.wanted(&locks, &*core);
-        let is_alone = kv.is_alone().await?;
         session.txn.edit_deferred_locks(|own| own.is_working = true);
         let follower = Follower { backlog: &mut backlog, core: &core, limits, tracker };
         let locking = wanted.acquire(&*core, limits, tracker);
         let acquired = session.lending(Box::pin(follower.follow_until(locking, &brake))).await?;
         session.txn.guards(&server, kv.id().0).keep_all(acquired);
-        lock_table::enforce(session, &locks, is_alone, kv, limits).await?;
+        lock_table::enforce(session, &locks, kv, limits).await?;
     }
     session.txn.set_deferred_locks(None);
     if !is_planted(PlantedBug::LastCatchUpIsSkipped) {

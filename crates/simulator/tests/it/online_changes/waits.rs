@@ -1,6 +1,6 @@
 //! What other sessions can do while a change waits for an open transaction.
 
-use super::{BY_A, BY_U, PHASE, Running, STATE, assert_agrees, cluster, text};
+use super::{BY_A, BY_U, PHASE, Running, STATE, assert_agrees, cluster, open_writer, text};
 use simulator::script::{Pending, Site, apply, sleep};
 use simulator::simulated_cluster;
 use std::cell::Cell;
@@ -75,4 +75,23 @@ fn overlapping_long_transactions_do_not_starve_a_change(site: Site) {
     client.run("SET lock_timeout = '60s'; ALTER TABLE t ADD b int");
     is_over.set(true);
     readers.into_iter().for_each(Pending::join);
+}
+
+#[apply(simulated_cluster!)]
+fn a_second_node_joins_while_a_change_waits(site: Site) {
+    let [first] = site.start([""]);
+    let mut client = first.session();
+    client.run("CREATE TABLE t (id int PRIMARY KEY, a int, u int); INSERT INTO t VALUES (1, 1, 1)");
+    let mut writer = open_writer(first);
+    let build = Running::on(first, "CREATE INDEX i ON t (a)");
+    client.until(PHASE, "waiting for locks");
+    let [second] = site.start([""]);
+    let mut later = second.session();
+    later.run("BEGIN; INSERT INTO t VALUES (2, 2, 2)");
+    writer.run("COMMIT");
+    sleep(Duration::from_secs(5));
+    later.run("COMMIT");
+    build.ends_with("CREATE INDEX");
+    assert_eq!(text(&mut client, "SELECT count(*) FROM t"), "2");
+    client.run("REINDEX (CHECK) TABLE t");
 }
