@@ -192,7 +192,7 @@ fn a_stored_role_can_do_what_it_could_until_privileges_are_enforced() {
         psql(&clerk, "INSERT INTO own VALUES (1)");
         if format >= 4 {
             let jobs = "SELECT string_agg(kind, ', ' ORDER BY job_id) FROM shanghai.jobs WHERE status = 'succeeded'";
-            let index = if format >= 6 { "create index, " } else { "" };
+            let index = if (6..=8).contains(&format) { "create index, " } else { "" };
             let expiry = if format >= 8 { "expiry, " } else { "" };
             let expected = format!("{index}{expiry}full backup, restore, incremental backup");
             assert_eq!(psql(&shop, jobs).trim(), expected);
