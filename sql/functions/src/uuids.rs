@@ -25,7 +25,7 @@ pub(crate) fn register(r: &mut Registry) {
         Ok(standard(args)?.and_then(timestamp).map_or(Datum::Null, Datum::Timestamptz))
     });
     r.volatility(Volatility::Volatile);
-    r.strict("uuidv4() uuid", |_, _| Ok(Datum::Uuid(Uuid::new_v4().into_bytes())));
+    r.strict("uuidv4() uuid", |_, _| Ok(Datum::Uuid(random().into_bytes())));
     r.strict("uuidv7() uuid", time_ordered);
     r.strict("uuidv7(shift interval) uuid", time_ordered);
     r.volatility(Volatility::Immutable);
@@ -79,4 +79,9 @@ fn next_step() -> u64 {
     let nanos = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i128;
     NEXT.fetch_max((nanos * STEPS_PER_MILLISECOND / 1_000_000) as u64, Ordering::Relaxed);
     NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+/// Version 4, from the thread's cryptographic generator. `Uuid::new_v4` would make a system call.
+pub(crate) fn random() -> Uuid {
+    uuid::Builder::from_random_bytes(rand::random()).into_uuid()
 }

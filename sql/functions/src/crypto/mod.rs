@@ -59,7 +59,7 @@ pub(crate) fn register(r: &mut Registry) {
         uuid(time_based(*NODE))
     });
     r.strict("uuid_generate_v1mc() uuid", |_, _| uuid(time_based(rand::random())));
-    r.strict("uuid_generate_v4() uuid", |_, _| uuid(Uuid::new_v4()));
+    r.strict("uuid_generate_v4() uuid", |_, _| uuid(crate::uuids::random()));
     r.volatility(Volatility::Immutable);
 }
 

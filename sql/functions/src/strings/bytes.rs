@@ -75,7 +75,7 @@ pub(crate) fn register(r: &mut Registry) {
     register_encodings(r);
     register_digests(r);
     r.volatility(Volatility::Volatile);
-    r.strict("gen_random_uuid() uuid", |_, _| Ok(Datum::Uuid(uuid::Uuid::new_v4().into_bytes())));
+    r.strict("gen_random_uuid() uuid", |_, _| Ok(Datum::Uuid(crate::uuids::random().into_bytes())));
     r.volatility(Volatility::Immutable);
 }
 
