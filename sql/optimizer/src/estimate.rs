@@ -4,6 +4,7 @@
 //! (`groups.rs`). Without statistics a table counts as large enough for its indexes to pay.
 
 mod groups;
+mod searches;
 
 use crate::access::terms::as_pattern;
 use crate::logical::{Col, Columns, Query, Scan};
@@ -240,7 +241,7 @@ impl<'a> Estimator<'a> {
                 pairs.iter().map(|pair| self.equality(&pair.left, &pair.right, is_local)).product()
             }
             Expr::Call { func, .. } if matches!(func.def.name, "@@" | "@>" | "<@" | "&&" | "%") => {
-                DEFAULT_SEARCH
+                self.common_search(condition).unwrap_or(0.0).max(DEFAULT_SEARCH)
             }
             _ => match (condition.as_comparison(), as_pattern(condition)) {
                 (Some((Comparison::Eq, a, b)), _) => self.equality(a, b, is_local),

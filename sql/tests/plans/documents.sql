@@ -9,4 +9,8 @@ create index by_tags on documents using gin (owner, tags);
 create index by_words on documents using gin (to_tsvector('english', title));
 create index by_trigrams on documents using gin (title gin_trgm_ops);
 create index by_title on documents using hash (title);
+create table posts (id int primary key, created int, tags text[]);
+insert into posts select i, i, array['rare' || i, 'common' || i % 4] from generate_series(1, 5000) i;
+create index by_creation on posts (created);
+create index by_post_tags on posts using gin (tags);
 create index by_time on documents using gist (during) where is_open;

@@ -1,10 +1,10 @@
 //! Chooses the conditions that a scan of inverted indexes answers, and estimates that scan.
 //!
-//! There are no statistics of terms. A search is taken to be selective, because the opposite mistake costs more: a scan
+//! A search is taken to be selective unless the statistics show that it is not, because the opposite mistake costs more: a scan
 //! for a rare word parses every row, while the index reads a common word's rows at a few times the price of a scan.
 
 use super::{Request, one_row};
-use crate::access::inverted::searches;
+use crate::access::inverted::{Found, searches};
 use crate::access::path::{self, Path};
 use crate::cost;
 use crate::estimate::Estimator;
@@ -33,7 +33,11 @@ pub(super) fn path(
     found.retain(|own| narrows(estimator, scan, &own.search));
     let (mut compared, mut found): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|own| is_scalar(&own.search));
-    let mut share = found.iter().map(|own| share_of(&own.search)).fold(1.0, f64::min);
+    let share_found = |own: &Found| {
+        let sampled = estimator.common_search(request.conjunct(own.conjunct));
+        share_of(&own.search).max(sampled.unwrap_or(0.0))
+    };
+    let mut share = found.iter().map(share_found).fold(1.0, f64::min);
     let compared_share =
         estimator.of_scan(scan, compared.iter().map(|own| request.conjunct(own.conjunct)));
     if compared_share <= SHARE_RATIO_MAX * share {
