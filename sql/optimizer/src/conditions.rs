@@ -5,8 +5,9 @@ use expr::{
     BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position,
     Resolver,
 };
-use plan::conditions::{is_scalar, reads};
+use plan::conditions::{is_null_with, is_scalar, reads};
 use plan::keys::{encode_alike, key_column, widened};
+use std::ops::Range;
 use std::sync::Arc;
 use syntax::Result;
 
@@ -39,6 +40,21 @@ pub(crate) fn is_total(expr: &Expr) -> bool {
             Expr::Array { .. } | Expr::Subscript { .. } | Expr::Row { .. } => reads(part, |_| true),
             _ => false,
         })
+}
+
+/// Whether `expr` may be computed after an outer join that fills the columns `filled` with NULLs, and is NULL then.
+pub(crate) fn turns_null(expr: &Expr, filled: &Range<usize>) -> bool {
+    let computes_from_null = |part: &Expr| match part {
+        Expr::Call { func, .. } => !func.def.strict,
+        Expr::Column { .. }
+        | Expr::Const(..)
+        | Expr::Param { .. }
+        | Expr::Cast { .. }
+        | Expr::Not(_) => false,
+        _ => true,
+    };
+    !expr.any(&mut |part| computes_from_null(part))
+        && is_null_with(expr, &|col| filled.contains(&col))
 }
 
 /// From `date = timestamp`, which cannot be hashed, follows `date = timestamp::date`, which can.
@@ -161,6 +177,24 @@ pub(crate) fn hash_keys(a: &Expr, b: &Expr) -> (Expr, Expr) {
         false => expr.clone(),
     };
     (key(a), key(b))
+}
+
+/// The conjuncts of `condition`. An equality of rows gives one for each field, which joins can hash and indexes can answer.
+pub(crate) fn conjuncts_of(condition: Expr) -> Vec<Expr> {
+    let mut conjuncts = Vec::new();
+    for conjunct in condition.into_conjuncts() {
+        match conjunct {
+            Expr::RowCompare { op: Comparison::Eq, pairs } => {
+                conjuncts.extend(pairs.into_iter().map(|pair| Expr::Call {
+                    func: pair.equal,
+                    args: vec![pair.left, pair.right],
+                    position: Position::default(),
+                }));
+            }
+            other => conjuncts.push(other),
+        }
+    }
+    conjuncts
 }
 
 /// The conjuncts of `condition`, with the terms that all branches of an OR have taken out of it.

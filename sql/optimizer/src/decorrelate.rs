@@ -4,12 +4,13 @@
 //! (SELECT sum(x) FROM o WHERE o.c = c.id)       c LEFT JOIN (SELECT o.c, sum(x) FROM o GROUP BY o.c) ON o.c = c.id
 //! EXISTS (SELECT FROM o WHERE o.c = c.id)       c LEFT JOIN (SELECT DISTINCT o.c FROM o) ON o.c = c.id, and o.c IS NOT NULL
 //! LATERAL (SELECT x FROM o WHERE o.c < c.id)    c JOIN o ON o.c < c.id
+//! LEFT JOIN LATERAL (SELECT c.id + x FROM o) s  c LEFT JOIN o, with the select list in the place of the columns of s
 //! ```
 //!
 //! The join also computes the subquery for values that no outer row has. So nothing in it may fail or have an effect, except in its
 //! select list, which is computed afterwards.
 
-use crate::conditions::{equality, is_total, split_sides};
+use crate::conditions::{conjuncts_of, equality, is_total, split_sides, turns_null};
 use crate::logical::{Col, Columns, Joins, Logical, Member, Output, Tree, substituted};
 use datum::{Datum, SqlType};
 use expr::{Comparison, Expr};
@@ -18,7 +19,8 @@ use plan::physical::JoinType;
 use plan::{AggregateCall, ApplyKind};
 use std::ops::Range;
 
-/// The join, with the expressions for the columns that `kind` adds. `None` if the subquery has another shape.
+/// The join, with the expressions for the columns that `kind` adds. `None` if the subquery has another shape. The condition of
+/// `kind` is over the columns of `left` and `right`.
 pub(crate) fn joined(
     kind: &ApplyKind,
     is_guarded: bool,
@@ -49,6 +51,11 @@ pub(crate) fn joined(
                 exprs,
             });
         }
+        (ApplyKind::LateralLeft { on }, None) if on.iter().all(is_safe) => {
+            let on = conditions.into_iter().chain(on.iter().cloned().flat_map(conjuncts_of));
+            return Some(left_joined(left, Output { tree: input, exprs }, on.collect(), columns));
+        }
+        _ if conditions.is_empty() => return None,
         (ApplyKind::Exists, None) => Vec::new(),
         (ApplyKind::Scalar | ApplyKind::ScalarRow | ApplyKind::Lateral, Some(calls)) => calls,
         (ApplyKind::LateralLeft { on }, Some(calls)) if keeps_all(on) => calls,
@@ -90,6 +97,22 @@ pub(crate) fn joined(
     })
 }
 
+/// The select list of `right` is computed after the join, since it may read the columns of `left`.
+fn left_joined(left: Tree, right: Output, on: Vec<Expr>, columns: &mut Columns) -> Output {
+    let Output { mut tree, mut exprs } = right;
+    let own = tree.own.clone();
+    if !exprs.iter().all(|expr| turns_null(expr, &own)) {
+        let has_row = columns.add_for(&Expr::bool(true));
+        for expr in exprs.iter_mut().filter(|expr| !turns_null(expr, &own)) {
+            let (branches, ty) = (vec![(columns.expr(has_row), expr.clone())], expr.ty().clone());
+            *expr = Expr::Case { branches, otherwise: None, ty };
+        }
+        let marked = Logical::Map { input: tree, computed: vec![(has_row, Expr::bool(true))] };
+        tree = Tree::new(marked, own.start..columns.len());
+    }
+    Output { tree: join(left, Member { tree, kind: JoinType::Left, on }), exprs }
+}
+
 fn join(left: Tree, second: Member) -> Tree {
     let own = left.own.start..second.tree.own.end;
     let members = vec![Member { tree: left, kind: JoinType::Inner, on: Vec::new() }, second];
@@ -118,7 +141,7 @@ fn is_ordered(mut tree: &mut Tree) -> bool {
     }
 }
 
-/// Takes the conditions that read `outer` columns out of `tree`. `None` if it has none, reads them elsewhere, or may fail.
+/// Takes the conditions that read `outer` columns out of `tree`. `None` if it reads them elsewhere, or may fail.
 fn without_correlation(
     mut tree: Tree,
     outer: &Range<Col>,
@@ -146,7 +169,7 @@ fn without_correlation(
             _ => return None,
         }
     }
-    (!conditions.is_empty() && conditions.iter().all(is_safe)).then_some((tree, conditions))
+    conditions.iter().all(is_safe).then_some((tree, conditions))
 }
 
 /// Whether a part that reads no column may fail, as `$1::int` does. A CASE around the subquery may be there to prevent that.

@@ -5,7 +5,7 @@
 //! column of a `Map` only if it matters where it is computed: it is volatile, too large to copy, or must turn NULL in
 //! an outer join.
 
-use crate::conditions::equality;
+use crate::conditions::{conjuncts_of, equality, turns_null};
 use crate::decorrelate;
 use crate::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
@@ -14,7 +14,6 @@ use crate::switches::{self, Switch};
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Volatility};
-use plan::conditions::is_null_with;
 use plan::physical::JoinType;
 use plan::stack::with_stack;
 use plan::{
@@ -119,7 +118,7 @@ impl Importer<'_> {
             }
             RelNode::Filter { input, predicate } => {
                 let Output { tree, exprs } = self.rel(input)?;
-                let conjuncts = self.translated(predicate, &exprs).into_conjuncts();
+                let conjuncts = conjuncts_of(self.translated(predicate, &exprs));
                 (Logical::Filter { input: tree, conjuncts }, exprs)
             }
             RelNode::Barrier { input } => {
@@ -330,9 +329,7 @@ impl Importer<'_> {
     fn side(&mut self, rel: &Rel, is_nullable: bool) -> Result<Output> {
         let output = self.rel(rel)?;
         let own = output.tree.own.clone();
-        Ok(self.computing(output, |expr| {
-            is_nullable && !(is_strict(expr) && is_null_with(expr, &|col| own.contains(&col)))
-        }))
+        Ok(self.computing(output, |expr| is_nullable && !turns_null(expr, &own)))
     }
 
     fn join(
@@ -351,7 +348,7 @@ impl Importer<'_> {
         }
         let (width, mut exprs) = (left.exprs.len(), left.exprs);
         exprs.extend(right.exprs);
-        on.extend(filter.into_iter().flat_map(|e| self.translated(e, &exprs).into_conjuncts()));
+        on.extend(filter.into_iter().flat_map(|e| conjuncts_of(self.translated(e, &exprs))));
         let (left, right) = (left.tree, right.tree);
         let own = left.own.start..right.own.end;
         let (first, second, kind) = match kind {
@@ -461,8 +458,10 @@ impl Importer<'_> {
         let (right, width) = (output?, exprs.len());
         self.subqueries += 1;
         if self.joined.contains(&(self.subqueries - 1)) {
+            let mut kind = kind.clone();
+            self.translate_all(kind.test_mut(), &[&exprs[..], &right.exprs].concat());
             let Some(joined) =
-                decorrelate::joined(kind, guard.is_some(), left, right, &mut self.columns)
+                decorrelate::joined(&kind, guard.is_some(), left, right, &mut self.columns)
             else {
                 self.has_joined_all = false;
                 return Ok(self.combined(rel, |cols| Logical::Values { rows: Vec::new(), cols }));
@@ -553,19 +552,6 @@ fn compute_volatile_once(
             input.fields.iter().enumerate().map(|(at, own)| Expr::column(at, own.ty.clone()));
         let (input, exprs) = (Box::new(input.clone()), columns.chain(computed).collect());
         Rel::new(RelNode::Project { input, exprs }, fields)
-    })
-}
-
-/// Whether no part of `expr` computes anything from a NULL.
-fn is_strict(expr: &Expr) -> bool {
-    !expr.any(&mut |part| match part {
-        Expr::Call { func, .. } => !func.def.strict,
-        Expr::Column { .. }
-        | Expr::Const(..)
-        | Expr::Param { .. }
-        | Expr::Cast { .. }
-        | Expr::Not(_) => false,
-        _ => true,
     })
 }
 

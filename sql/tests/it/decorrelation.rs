@@ -41,6 +41,7 @@ async fn plain_subqueries_give_the_same_as_joins() {
         "select sum(case when not exists (select from o join c d on d.id = amount where o.k = {} and d.vip) then id end) from c",
         "select c.id, n, top from c, lateral (select count(*) as n, max(price) as top from o where o.k = {}) l order by 1",
         "select c.id, l.id from c, lateral (select id from o where o.k = {} and amount < c.id) l order by 1, 2",
+        "select c.id, l.id from c left join lateral (select id from o where o.k = {} and amount > c.id) l on true order by 1, 2",
     ] {
         let plan = plan_of(&mut c, query).await;
         assert!(plan.contains("Hash") && !plan.contains("SubPlan"), "{plan}");
@@ -56,10 +57,55 @@ async fn other_subqueries_use_a_transient_index() {
         // Only orders without a customer would fail.
         "select id, (select sum(100 / (amount + sign(100 - o.k))) from o where o.k = {}) from c order by id",
         "select id, id in (select amount from o where o.k = {}) from c order by id",
-        "select c.id, l.id from c left join lateral (select id from o where o.k = {} and amount > c.id) l on true order by 1, 2",
+        "select c.id, l.id from c left join lateral (select id from o where o.k = {} and amount > c.id order by id limit 3) l on true order by 1, 2",
     ] {
         let plan = plan_of(&mut c, query).await;
         assert!(plan.contains("CTE Scan on once_1") && plan.contains("Hash Cond"), "{plan}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lateral_subquery_is_joined_by_the_conditions_around_it() {
+    let (_db, mut c) = with_tables().await;
+    // The last three must become NULL without a partner, and the division fails for rows that have none.
+    let list = "o.k, o.id, c.id + amount as sum, c.id as own, 'x' as constant, coalesce(amount, c.id) as either,
+        100 / sign(100 - o.k) as quotient";
+    for (join, condition) in [
+        ("left join", "on l.k = c.k"),
+        ("left join", "on (l.k, l.own) = (c.k, l.either) and c.vip is not null"),
+        ("left join", "on l.k = c.k and l.either > 20 where l.constant is null or c.vip"),
+        ("cross join", "where l.k = c.k"),
+    ] {
+        let query = |fence| {
+            format!(
+                "select c.id, l.* from c {join} lateral (select {list} from o where o.k <> 100 {fence}) l {condition} order by 1, 3"
+            )
+        };
+        assert_eq!(run(&mut c, &query("")).await, run(&mut c, &query("offset 0")).await);
+        let plan = run(&mut c, &format!("explain {}", query(""))).await;
+        assert!(plan.contains("Hash Cond") && !plan.contains("CTE Scan"), "{plan}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_equality_of_rows_is_planned_as_those_of_its_fields() {
+    let (_db, mut c) = with_tables().await;
+    for query in [
+        "select c.id, o.id from c join o on {} order by 1, 2",
+        "select c.id, o.id from c left join o on {} order by 1, 2",
+        "select c.id, o.id from c full join o on {} order by 1, 2",
+        "select id from c where not exists (select from o where {}) order by 1",
+        "select id, (select count(*) from o where {}) from c order by 1",
+    ] {
+        let [rows, fields] =
+            ["(c.k, c.id % 7) = (o.k, amount % 7)", "c.k = o.k and c.id % 7 = amount % 7"]
+                .map(|condition| query.replace("{}", condition));
+        for prefix in ["", "explain"] {
+            let expected = run(&mut c, &format!("{prefix} {fields}")).await;
+            let (expected, _) = expected.split_once("Guarantee").unwrap_or((&expected, ""));
+            let answer = run(&mut c, &format!("{prefix} {rows}")).await;
+            assert!(answer.starts_with(expected), "{rows}: {answer}");
+        }
     }
 }
 
