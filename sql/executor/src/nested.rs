@@ -31,6 +31,9 @@ pub trait CachedPlan: Any + Send + Sync {
     fn planned(&self) -> &Planned;
 }
 
+/// A `SELECT` of one expression that reads no table and calls no routine. A loop keeps it, and so spares the lookup of its plan.
+pub struct SimpleExpression(pub Arc<dyn Any + Send + Sync>);
+
 /// The whole result of a nested statement.
 #[derive(Default)]
 pub struct Executed {
@@ -82,11 +85,13 @@ pub trait Nested: Send {
     /// Replaces the rows of a result that has a [`rest`](Executed::rest) with the next ones.
     fn continue_loop<'a>(&'a mut self, result: &'a mut Executed) -> BoxFuture<'a, SqlResult<()>>;
 
-    /// The value and type of a `SELECT` of one expression that reads no table and calls no routine. `None`: use
-    /// [`execute`](Self::execute).
+    /// `None`: use [`execute`](Self::execute).
+    fn as_simple(&self, plan: &NestedPlan) -> Option<SimpleExpression>;
+
+    /// Its value and type. `None` if its plan is out of date.
     fn try_evaluate(
         &mut self,
-        plan: &NestedPlan,
+        expression: &SimpleExpression,
         values: &[Datum],
     ) -> Option<SqlResult<(Datum, ColumnType)>>;
 

@@ -85,10 +85,11 @@ impl<'a> Frame<'a> {
         repeated: &'a Loop,
         mut iteration: Iteration<'a>,
     ) -> SqlResult<Flow> {
+        self.kept_expressions.resize_with(self.program.plans.0.len(), || None);
         let (mut has_run, mut flow) = (false, Flow::Next);
         while matches!(flow, Flow::Next) && self.advance(&mut iteration, has_run).await? {
             has_run = true;
-            flow = match self.statements(&repeated.body).await? {
+            flow = match self.run_statements(&repeated.body).await? {
                 Flow::Continue(level) if level == repeated.level => Flow::Next,
                 Flow::Exit(level) if level == repeated.level => break,
                 other => other,

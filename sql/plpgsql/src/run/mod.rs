@@ -22,13 +22,13 @@ mod results;
 mod values;
 mod variables;
 
-use crate::ast::{Action, Branches, Scope, Statement, VariableId};
+use crate::ast::{Action, Branches, Loop, Scope, Statement, VariableId};
 use crate::checks::ExtraCheck;
 use crate::program::Program;
 use catalog::Catalog;
 use context::{Location, StackEntry};
 use datum::{ColumnType, Datum};
-use executor::nested::Nested;
+use executor::nested::{Nested, SimpleExpression};
 use futures::future::BoxFuture;
 use plan::stack::Deep;
 use sql_base::memory::Kept;
@@ -53,6 +53,8 @@ pub(super) struct Frame<'a> {
     assigned_types: BTreeMap<VariableId, ColumnType>,
     /// Of the `record` variables that hold a row of a query, if some column of it has a collation.
     field_collations: BTreeMap<VariableId, Vec<Option<u32>>>,
+    /// By `Sql::id`, from the first loop on. Only those whose variables keep their types.
+    kept_expressions: Vec<Option<SimpleExpression>>,
     row_count: u64,
     /// The rows of a set-returning function so far.
     results: Vec<Datum>,
@@ -77,6 +79,12 @@ enum Flow {
     Return(Option<Typed>),
 }
 
+enum Outcome<'a> {
+    Flow(Flow),
+    /// The statements that IF or CASE has chosen.
+    Branch(&'a [Statement]),
+}
+
 impl<'a> Frame<'a> {
     pub fn new(
         program: &'a Program,
@@ -95,6 +103,7 @@ impl<'a> Frame<'a> {
             values,
             assigned_types: BTreeMap::new(),
             field_collations: BTreeMap::new(),
+            kept_expressions: Vec::new(),
             row_count: 0,
             results: Vec::new(),
             results_memory: Kept::new(),
@@ -121,35 +130,54 @@ impl<'a> Frame<'a> {
         result.map_err(|error| self.locate(error))
     }
 
-    /// The one place where the interpreter recurses, and where every loop checks for cancellation.
+    /// With [`boxed_loop`](Self::boxed_loop), the only place where the interpreter recurses.
     fn statements(&mut self, statements: &'a [Statement]) -> impl Future<Output = SqlResult<Flow>> {
         Deep::new(self.boxed_statements(statements))
     }
 
     fn boxed_statements(&mut self, statements: &'a [Statement]) -> BoxFuture<'_, SqlResult<Flow>> {
-        Box::pin(async move {
-            self.host.eval().charge(expr::work::STEP * (1 + statements.len()))?;
-            let (outer, mut flow) = (self.location, Flow::Next);
-            for statement in statements {
-                self.enter(statement.line, statement.action.activity());
-                flow = self.statement(&statement.action).await?;
-                if !matches!(flow, Flow::Next) {
-                    break;
+        Box::pin(self.run_statements(statements))
+    }
+
+    fn boxed_loop(&mut self, repeated: &'a Loop) -> BoxFuture<'_, SqlResult<Flow>> {
+        Box::pin(self.run_loop(repeated))
+    }
+
+    /// Every loop checks for cancellation here. A branch is entered without recursion, which would allocate a future.
+    async fn run_statements(&mut self, mut statements: &'a [Statement]) -> SqlResult<Flow> {
+        self.host.eval().charge(expr::work::STEP * (1 + statements.len()))?;
+        let (outer, mut flow) = (self.location, Flow::Next);
+        let mut after_branches = Vec::new();
+        while matches!(flow, Flow::Next) {
+            let Some((statement, rest)) = statements.split_first() else {
+                let Some(rest) = after_branches.pop() else { break };
+                statements = rest;
+                continue;
+            };
+            statements = rest;
+            self.enter(statement.line, statement.action.activity());
+            match self.statement(&statement.action).await? {
+                Outcome::Flow(next) => flow = next,
+                Outcome::Branch(body) => {
+                    after_branches.extend((!rest.is_empty()).then_some(rest));
+                    statements = body;
                 }
             }
-            self.location = outer;
-            Ok(flow)
-        })
+        }
+        self.location = outer;
+        Ok(flow)
     }
 
     /// The futures of slow or rare statements are boxed, which keeps that of a loop's body small.
-    async fn statement(&mut self, action: &'a Action) -> SqlResult<Flow> {
+    async fn statement(&mut self, action: &'a Action) -> SqlResult<Outcome<'a>> {
         match action {
-            Action::Block(block) => return Box::pin(self.block(block)).await,
-            Action::Loop(repeated) => return Box::pin(self.run_loop(repeated)).await,
+            Action::Block(block) => return Box::pin(self.block(block)).await.map(Outcome::Flow),
+            Action::Loop(repeated) => {
+                return Deep::new(self.boxed_loop(repeated)).await.map(Outcome::Flow);
+            }
             Action::If(branches) => {
                 if let Some(body) = self.choose(branches).await? {
-                    return self.statements(body).await;
+                    return Ok(Outcome::Branch(body));
                 }
             }
             Action::Case { operand, branches } => {
@@ -158,18 +186,24 @@ impl<'a> Frame<'a> {
                     self.values.set(*variable, value)?;
                     self.assigned_types.insert(*variable, ty);
                 }
-                let body = self.choose(branches).await?.ok_or_else(case_not_found)?;
-                return self.statements(body).await;
+                return self
+                    .choose(branches)
+                    .await?
+                    .map(Outcome::Branch)
+                    .ok_or_else(case_not_found);
             }
             Action::Exit { level, is_continue, when } => {
                 if let Some(condition) = when
                     && !self.is_true(condition).await?
                 {
-                    return Ok(Flow::Next);
+                    return Ok(Outcome::Flow(Flow::Next));
                 }
-                return Ok(if *is_continue { Flow::Continue(*level) } else { Flow::Exit(*level) });
+                let flow = if *is_continue { Flow::Continue(*level) } else { Flow::Exit(*level) };
+                return Ok(Outcome::Flow(flow));
             }
-            Action::Return(value) => return Ok(Flow::Return(self.returned(value.as_ref()).await?)),
+            Action::Return(value) => {
+                return Ok(Outcome::Flow(Flow::Return(self.returned(value.as_ref()).await?)));
+            }
             Action::Assign { variable, path, value } if path.is_empty() => {
                 if self.program.variables[*variable].ty.ty == datum::SqlType::Record {
                     Box::pin(self.assign_record(*variable, value)).await?;
@@ -214,7 +248,7 @@ impl<'a> Frame<'a> {
                 self.host.end_transaction(*is_commit, *chain).await?;
             }
         }
-        Ok(Flow::Next)
+        Ok(Outcome::Flow(Flow::Next))
     }
 
     async fn choose(&mut self, branches: &'a Branches) -> SqlResult<Option<&'a [Statement]>> {

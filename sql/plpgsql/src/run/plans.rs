@@ -15,15 +15,35 @@ use syntax::{VariableType, Variables};
 
 impl Frame<'_> {
     pub(super) async fn evaluate(&mut self, sql: &Sql) -> SqlResult<Typed> {
-        let plan = self.plan(sql).await?;
-        match self.host.try_evaluate(&plan, &self.values) {
-            // PostgreSQL computes constants while it plans, and then names the expression.
-            Some(Err(error)) if plan.0.planned().variables.is_empty() => {
-                Err(within(error, Some(&sql.context)))
-            }
+        match self.evaluate_kept(sql) {
             Some(value) => value,
-            None => only_value(self.run_plan(sql, &plan, 2).await?),
+            None => self.evaluate_by_plan(sql).await,
         }
+    }
+
+    #[inline]
+    fn evaluate_kept(&mut self, sql: &Sql) -> Option<SqlResult<Typed>> {
+        let kept =
+            self.kept_expressions.get(sql.id)?.as_ref().filter(|_| !self.has_altered_rows)?;
+        self.host.try_evaluate(kept, &self.values)
+    }
+
+    async fn evaluate_by_plan(&mut self, sql: &Sql) -> SqlResult<Typed> {
+        let plan = self.plan(sql).await?;
+        let simple = self.host.as_simple(&plan);
+        let Some(value) = simple.as_ref().and_then(|own| self.host.try_evaluate(own, &self.values))
+        else {
+            return only_value(self.run_plan(sql, &plan, 2).await?);
+        };
+        // PostgreSQL computes constants while it plans, and then names the expression.
+        if plan.0.planned().variables.is_empty() {
+            return value.map_err(|error| within(error, Some(&sql.context)));
+        }
+        if let Some(kept) = self.kept_expressions.get_mut(sql.id) {
+            let entry = self.program.plans.0[sql.id].lock();
+            *kept = simple.filter(|_| entry.as_ref().is_some_and(|own| own.assumed.is_empty()));
+        }
+        value
     }
 
     pub(super) async fn evaluate_as(&mut self, sql: &Sql, ty: SqlType) -> SqlResult<Datum> {
@@ -32,7 +52,11 @@ impl Frame<'_> {
     }
 
     pub(super) async fn is_true(&mut self, sql: &Sql) -> SqlResult<bool> {
-        Ok(self.evaluate_as(sql, SqlType::Bool).await?.as_bool() == Some(true))
+        let value = match self.evaluate(sql).await? {
+            (Datum::Bool(value), _) => return Ok(value),
+            (value, from) => self.convert(value, &from, &SqlType::Bool.into()).await?,
+        };
+        Ok(value.as_bool() == Some(true))
     }
 
     /// The value as its type prints it; `None` for NULL.

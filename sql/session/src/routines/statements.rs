@@ -11,7 +11,7 @@ use crate::transaction::suspended;
 use catalog::Catalog;
 use datum::{ColumnType, Datum, SqlType};
 use executor::calls::{Caller, evaluate_all_in};
-use executor::nested::{CachedPlan, Executed, Nested, NestedPlan};
+use executor::nested::{CachedPlan, Executed, Nested, NestedPlan, SimpleExpression};
 use executor::statement::Outcome;
 use executor::suspended::Suspended;
 use expr::{BoundRoutine, EvalContext, Expr, SessionFacts};
@@ -142,9 +142,12 @@ impl Body<'_> {
 
     fn if_current(&self, plan: &NestedPlan) -> Option<Arc<Current>> {
         let current = RoutinePlan::of(plan).current.lock();
-        let is_current = Arc::ptr_eq(&current.plan.catalog, &self.facts.scope.catalog)
-            && current.plan.fits_settings(&self.session.effective);
-        is_current.then(|| current.clone())
+        self.is_current(&current).then(|| current.clone())
+    }
+
+    fn is_current(&self, current: &Current) -> bool {
+        Arc::ptr_eq(&current.plan.catalog, &self.facts.scope.catalog)
+            && current.plan.fits_settings(&self.session.effective)
     }
 
     async fn current(&mut self, plan: &NestedPlan) -> SqlResult<Arc<Current>> {
@@ -409,12 +412,20 @@ impl Nested for Body<'_> {
         })
     }
 
+    fn as_simple(&self, plan: &NestedPlan) -> Option<SimpleExpression> {
+        let current = self.if_current(plan)?;
+        matches!(current.expressions(), Some([_])).then(|| SimpleExpression(current))
+    }
+
     fn try_evaluate(
         &mut self,
-        plan: &NestedPlan,
+        expression: &SimpleExpression,
         values: &[Datum],
     ) -> Option<SqlResult<(Datum, ColumnType)>> {
-        let current = self.if_current(plan).filter(|own| !may_wait(&self.session, &own.plan))?;
+        let current = expression.0.downcast_ref::<Current>()?;
+        if !self.is_current(current) || may_wait(&self.session, &current.plan) {
+            return None;
+        }
         let [expr] = current.expressions()? else { return None };
         Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
     }
