@@ -1,6 +1,7 @@
 """Schema changes of a large table on three nodes: on a quiet table, and beside eight writers that never retry."""
 
 import random
+import re
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -72,14 +73,14 @@ def run(programs: Programs) -> None:
     with cluster(programs.binary, 3) as nodes:
         first = nodes[0].server
         load(first)
-        for change in filter(lambda own: settings.QUERIES in own.name, CHANGES):
+        for change in filter(lambda own: re.search(settings.QUERIES, own.name), CHANGES):
             first.psql("-c", change.setup)
             ways = {change.name: partial(first.psql, "-c", change.sql)}
             if "CONCURRENTLY" not in change.sql:
                 ways[f"{change.name}, in a block"] = partial(first.psql, "-c", "BEGIN", "-c", change.sql, "-c", "COMMIT")
             measure(ways, change.reverse, nodes)
         for name, (command, reverse) in frameworks().items():
-            if settings.QUERIES in name:
+            if re.search(settings.QUERIES, name):
                 arguments = [*command, first.parameter("port"), first.parameter("dbname")]
                 measure({name: partial(subprocess.run, arguments, check=True)}, reverse, nodes)
 
