@@ -128,7 +128,7 @@ pub(super) async fn defer(
         true => (lock.0, TableLockMode::ShareUpdateExclusive),
         false => *lock,
     };
-    lock_table::hold_strongly(session, &Vec::from_iter(locks.iter().map(for_now)), true, ctx).await
+    lock_table::hold_for_long(session, &Vec::from_iter(locks.iter().map(for_now)), ctx).await
 }
 
 /// The statement goes on with the plan for which it has [deferred](defer) these locks.

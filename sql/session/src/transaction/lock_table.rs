@@ -122,9 +122,38 @@ pub(crate) async fn hold_strongly(
     is_polite: bool,
     ctx: &ExecContext,
 ) -> SqlResult<()> {
-    let locks: Vec<_> = locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).collect();
+    let locks = acquire_strongly(session, locks, is_polite, ctx).await?;
     if locks.is_empty() {
         return Ok(());
+    }
+    enforce(session, &locks, &*ctx.txn, ctx.limits).await
+}
+
+/// The same for an online change, which may take hours. It records its locks even on a node that is alone, so that others can join.
+///
+/// # Errors
+/// What ends a lock wait.
+pub(crate) async fn hold_for_long(
+    session: &mut Session,
+    locks: &[(u32, TableLockMode)],
+    ctx: &ExecContext,
+) -> SqlResult<()> {
+    if acquire_strongly(session, locks, true, ctx).await?.is_empty() {
+        return Ok(());
+    }
+    record_locks(session, &*ctx.txn, true).await.map(drop)
+}
+
+/// Returns the locks without those of temporary tables, which need none.
+async fn acquire_strongly(
+    session: &mut Session,
+    locks: &[(u32, TableLockMode)],
+    is_polite: bool,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<(u32, TableLockMode)>> {
+    let locks: Vec<_> = locks.iter().copied().filter(|(table, _)| !is_temporary(*table)).collect();
+    if locks.is_empty() {
+        return Ok(locks);
     }
     let (core, server) = (session.core.clone(), session.server.clone());
     let guards = session.txn.guards(&server, ctx.txn.id().0);
@@ -139,7 +168,7 @@ pub(crate) async fn hold_strongly(
             guards.hold(table, mode, &*core, ctx.limits).await?;
         }
     }
-    enforce(session, &locks, &*ctx.txn, ctx.limits).await
+    Ok(locks)
 }
 
 /// The transaction has just acquired the strong `locks`.
