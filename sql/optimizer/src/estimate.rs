@@ -359,7 +359,7 @@ impl<'a> Estimator<'a> {
             return None;
         }
         let [col] = condition.columns()[..] else { return None };
-        let (known, _) = self.of_column(col)?;
+        let (known, _) = self.sample_of(col)?;
         let mut condition = condition.clone();
         condition.map_columns(&|_| 0);
         let passes = |value: &Datum| {
@@ -424,6 +424,11 @@ impl<'a> Estimator<'a> {
     fn of_table(&self, table: usize) -> Option<&TableStatistics> {
         let fetch = || self.env.tables.statistics(&self.columns.tables[table]);
         self.statistics[table].get_or_init(fetch).as_deref()
+    }
+
+    /// Statistics on whose values the query's own conditions may be tried. The estimate would otherwise reveal hidden rows.
+    fn sample_of(&self, col: Col) -> Option<(&ColumnStatistics, &SqlType)> {
+        self.of_column(col).filter(|_| !self.columns.hides_rows)
     }
 
     fn of_column(&self, col: Col) -> Option<(&ColumnStatistics, &SqlType)> {

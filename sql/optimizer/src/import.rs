@@ -122,6 +122,7 @@ impl Importer<'_> {
                 (Logical::Filter { input: tree, conjuncts }, exprs)
             }
             RelNode::Barrier { input } => {
+                self.columns.hides_rows = true;
                 let Output { tree, exprs } = self.rel(input)?;
                 (Logical::Barrier { input: tree }, exprs)
             }

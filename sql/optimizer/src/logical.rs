@@ -61,6 +61,8 @@ pub(crate) struct Columns {
     pub tables: Vec<Arc<TableDescriptor>>,
     /// By index into `tables`: the partitioned tables whose scans are not expanded yet.
     pub partitions: HashMap<usize, Arc<PartitionTree>>,
+    /// The query has a security barrier, so statistics may hold values that its role must not see.
+    pub hides_rows: bool,
 }
 
 pub(crate) struct Tree {

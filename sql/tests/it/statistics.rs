@@ -303,3 +303,26 @@ async fn a_damaged_record_costs_only_its_own_table_the_statistics() {
     succeed(&mut c, "analyze damaged").await;
     assert_eq!(reltuples(&mut c, "damaged").await, "10");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn estimates_reveal_nothing_of_the_rows_behind_a_barrier() {
+    let mut client = Database::new().connect().await;
+    let setup = "create table t (id int, secret text, tags text[]); create table shown (id int);
+        insert into t select g, 'yes', '{yes}' from generate_series(1, 1000) g;
+        insert into shown select -g from generate_series(1, 1000) g;
+        create view open as select t.* from t join shown using (id);
+        create view guarded with (security_barrier) as table open;
+        analyze";
+    succeed(&mut client, setup).await;
+    for condition in ["tags @> '{?}'", "secret like '%?%'"] {
+        for (view, differs) in [("open", true), ("guarded", false)] {
+            let mut estimates = Vec::new();
+            for guess in ["yes", "not"] {
+                let sql = format!("explain select id from {view} where {condition}");
+                let plan = client.run(&sql.replace('?', guess)).await;
+                estimates.push(plan.lines().next().unwrap().to_owned());
+            }
+            assert_eq!(estimates[0] != estimates[1], differs, "{view}, {condition}: {estimates:?}");
+        }
+    }
+}

@@ -20,7 +20,7 @@ impl Estimator<'_> {
             return None;
         }
         let column_at = args.iter().position(|arg| matches!(arg, Expr::Column { .. }))?;
-        let (known, ty) = self.of_column(key_column(&args[column_at])?)?;
+        let (known, ty) = self.sample_of(key_column(&args[column_at])?)?;
         // `text @@ query` would parse each value.
         if ty.is_text_like() {
             return None;
