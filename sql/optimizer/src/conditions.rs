@@ -46,11 +46,10 @@ pub(crate) fn is_total(expr: &Expr) -> bool {
 pub(crate) fn turns_null(expr: &Expr, filled: &Range<usize>) -> bool {
     let computes_from_null = |part: &Expr| match part {
         Expr::Call { func, .. } => !func.def.strict,
-        Expr::Column { .. }
-        | Expr::Const(..)
-        | Expr::Param { .. }
-        | Expr::Cast { .. }
-        | Expr::Not(_) => false,
+        Expr::Cast { cast, .. } => cast.checks_domain(),
+        // Arithmetic on the columns of other tables could fail for a row without a partner.
+        Expr::Column { index, .. } => !filled.contains(index),
+        Expr::Const(..) | Expr::Param { .. } | Expr::Not(_) => false,
         _ => true,
     };
     !expr.any(&mut |part| computes_from_null(part))

@@ -88,6 +88,20 @@ async fn a_lateral_subquery_is_joined_by_the_conditions_around_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_select_list_of_an_outer_join_does_not_fail_for_a_row_without_a_partner() {
+    let (_db, mut c) = with_tables().await;
+    run(&mut c, "create domain present as int not null").await;
+    for subquery in [
+        "(select k, id::present as v from o)",
+        "lateral (select o.k, o.id::present as v from o)",
+        "lateral (select o.k, 100 / (c.id - 20) + o.id as v from o)",
+    ] {
+        let sql = format!("select count(*) - count(v) from c left join {subquery} l on l.k = c.k");
+        assert_eq!(run(&mut c, &sql).await, "13\nSELECT 1", "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_equality_of_rows_is_planned_as_those_of_its_fields() {
     let (_db, mut c) = with_tables().await;
     for query in [
