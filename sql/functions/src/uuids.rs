@@ -5,7 +5,6 @@
 //! ```
 
 use crate::args::{interval, mismatch};
-use crate::crypto::TICKS_BEFORE_1970;
 use datum::{Datum, datetime};
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result, Volatility};
@@ -14,6 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 use uuid::Uuid;
 
+/// From 1582-10-15 to 1970-01-01, in the 100 ns ticks of a version 1 UUID.
+pub(crate) const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
 /// The unit of time of version 7 is one such step.
 const STEPS_PER_MILLISECOND: i128 = 1 << 12;
 

@@ -8,6 +8,7 @@ pub(crate) mod pgcrypto;
 mod sha_crypt;
 
 use crate::args::{bytes, int4, mismatch, text};
+use crate::uuids::{self, TICKS_BEFORE_1970};
 use datum::Datum;
 use expr::registry::Registry;
 use expr::{EvalResult, Invocation, Result, Volatility};
@@ -22,8 +23,6 @@ use std::time::SystemTime;
 use uuid::{Builder, Uuid};
 
 const RANDOM_BYTES_MAX: usize = 1024;
-/// From 1582-10-15 to 1970-01-01, in the 100 ns ticks of a version 1 UUID.
-pub(crate) const TICKS_BEFORE_1970: u64 = 0x01b2_1dd2_1381_4000;
 
 pub(crate) fn register(r: &mut Registry) {
     r.strict("digest(text, text) bytea", hash);
@@ -59,7 +58,7 @@ pub(crate) fn register(r: &mut Registry) {
         uuid(time_based(*NODE))
     });
     r.strict("uuid_generate_v1mc() uuid", |_, _| uuid(time_based(rand::random())));
-    r.strict("uuid_generate_v4() uuid", |_, _| uuid(crate::uuids::random()));
+    r.strict("uuid_generate_v4() uuid", |_, _| uuid(uuids::random()));
     r.volatility(Volatility::Immutable);
 }
 
