@@ -44,9 +44,12 @@ fn for_each_stored_node(test: impl Fn(NodeProcess) + Sync) {
     }
 }
 
+/// Also waits for the switch to corrected function results, which fails the schema changes that are open at that moment.
 fn start(node: &mut NodeProcess) {
     node.start();
     node.wait_ready();
+    let has_switched = "SELECT 10::numeric ^ -18 > 0";
+    until("the function results are corrected", &node.server(), has_switched, |own| own == "t");
 }
 
 fn recorded_format(node: &NodeProcess) -> Option<u32> {

@@ -361,7 +361,8 @@ fn an_enum_label_is_sent_as_it_was_named_at_the_change() {
                 let renaming = scope.spawn(move || psql(server, &sql));
                 overtime::blocking_until(|| {
                     renaming.is_finished()
-                        || ask(server, "select 1 from pg_locks where not granted").unwrap() == "1"
+                        || ask(server, "select 1 from pg_locks where not granted limit 1").unwrap()
+                            == "1"
                 });
                 writer("commit");
             });
