@@ -215,8 +215,8 @@ pub(super) async fn carry_out(
 fn time_shares(kind: ChangeKind) -> f64 {
     match kind {
         ChangeKind::Validation => 4.0,
-        ChangeKind::Index(_) | ChangeKind::Reindex(_) => 1.2,
-        ChangeKind::Rewrite => 0.6,
+        ChangeKind::Index(_) | ChangeKind::Reindex(_) => 1.0,
+        ChangeKind::Rewrite => 0.72,
     }
 }
 
