@@ -9,6 +9,8 @@ use std::cell::Cell;
 use std::hash::BuildHasher;
 use std::sync::LazyLock;
 
+pub use hashbrown::hash_map::Entry;
+
 pub type HashMap<K, V> = hashbrown::HashMap<K, V, FastState>;
 pub type HashSet<T> = hashbrown::HashSet<T, FastState>;
 

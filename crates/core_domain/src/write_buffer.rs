@@ -12,6 +12,7 @@ use crate::id::TableId;
 use crate::key::{Key, Span, TABLE_KEY_HEADER, Value};
 use crate::kv::{SavepointId, ScanOptions, ScanPage};
 use crate::scan::SpansPage;
+use smallvec::SmallVec;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,7 +26,7 @@ pub type BufferedWrite = Option<Value>;
 #[derive(Clone, Debug, Default)]
 pub struct WriteBuffer {
     /// Each key's writes, oldest first: only the last counts, the others serve `rollback_to`.
-    writes: BTreeMap<Key, Vec<(u64, BufferedWrite)>>,
+    writes: BTreeMap<Key, SmallVec<[(u64, BufferedWrite); 1]>>,
     /// Keys in the order of their writes, for undoing.
     history: Vec<(u64, Key)>,
     sequence: u64,

@@ -23,9 +23,10 @@ mod golden;
 pub(crate) mod hand_over;
 mod lapses;
 
-use core_domain::hash::{HashMap, HashSet};
+use core_domain::hash::{Entry, HashMap, HashSet};
 use core_domain::{Key, LockMode, Span, Timestamp, TxnId};
 use deadlock::{Victim, WaitEdge};
+use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -98,7 +99,7 @@ pub struct LockTable {
 #[derive(Default)]
 struct KeyLocks {
     is_fair: bool,
-    holders: Vec<(TxnId, LockMode)>,
+    holders: SmallVec<[(TxnId, LockMode); 1]>,
     queue: VecDeque<Waiter>,
 }
 
@@ -246,6 +247,26 @@ impl LockTable {
         self.enqueue(txn, key, mode, holder)
     }
 
+    /// Grants `keys` up to the first that has a holder or a waiter, and returns how many those are.
+    pub fn acquire_free(
+        &mut self,
+        txn: TxnId,
+        keys: &[Key],
+        mode: LockMode,
+        expires: Duration,
+    ) -> usize {
+        self.touch(txn, expires);
+        let Some(holdings) = self.txns.get_mut(&txn) else { return 0 };
+        holdings.keys.reserve(keys.len());
+        let grant = |key: &&Key| {
+            let Entry::Vacant(free) = self.keys.entry(Key::clone(key)) else { return false };
+            free.insert(KeyLocks::of(key)).holders.push((txn, mode));
+            holdings.keys.insert(Key::clone(key));
+            true
+        };
+        keys.iter().take_while(grant).count()
+    }
+
     fn grant(&mut self, txn: TxnId, key: &Key, mode: LockMode) {
         let locks = self.keys.entry(key.clone()).or_insert_with(|| KeyLocks::of(key));
         let known = locks.holds(txn);
@@ -378,7 +399,7 @@ impl LockTable {
         }
         let waited = holdings.waits.into_iter().map(|(key, _)| key);
         for key in holdings.keys.into_iter().chain(waited) {
-            self.release_key(txn, &key);
+            self.release_key(txn, key);
         }
     }
 
@@ -388,7 +409,7 @@ impl LockTable {
             if let Some(holdings) = self.txns.get_mut(&txn) {
                 holdings.keys.remove(key);
             }
-            self.release_key(txn, key);
+            self.release_key(txn, key.clone());
         }
     }
 
@@ -434,10 +455,15 @@ impl LockTable {
         }
     }
 
-    fn release_key(&mut self, txn: TxnId, key: &Key) {
-        if let Some(locks) = self.keys.get_mut(key) {
-            locks.holders.retain(|(holder, _)| *holder != txn);
-            self.wake_waiters(key);
+    fn release_key(&mut self, txn: TxnId, key: Key) {
+        let Entry::Occupied(mut entry) = self.keys.entry(key) else { return };
+        let locks = entry.get_mut();
+        locks.holders.retain(|(holder, _)| *holder != txn);
+        if !locks.queue.is_empty() {
+            let key = entry.key().clone();
+            self.wake_waiters(&key);
+        } else if locks.holders.is_empty() {
+            entry.remove();
         }
     }
 

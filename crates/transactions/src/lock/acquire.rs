@@ -85,7 +85,11 @@ impl Locker<'_> {
             let mut held_ahead = held_before.iter().peekable();
             let mut held: Vec<bool> = Vec::with_capacity(keys.len());
             let mut judged = 0;
-            for (at, key) in keys.iter().enumerate() {
+            if held_before.is_empty() && prepared.is_empty() && !keys.iter().any(Key::is_advisory) {
+                let expires = self.node.expiry();
+                held.resize(self.node.locks.lock().acquire_free(txn, keys, mode, expires), true);
+            }
+            for (at, key) in keys.iter().enumerate().skip(held.len()) {
                 // Who will be refused for a row that it has does not wait for the next.
                 if let Some(snapshot) = snapshot.filter(|_| at > 0 && self.is_busy(txn, key, mode))
                 {

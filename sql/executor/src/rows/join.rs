@@ -2,13 +2,15 @@
 //!
 //! Without equalities all rows share one key, which makes it a nested loop.
 
-use super::keys::{self, ENTRY_BYTES, KeyMap};
+use super::keys::{self, ENTRY_BYTES};
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
+use core_domain::hash::HashMap;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Needs};
 use plan::physical::{Join, JoinMethod, JoinType};
+use smallvec::SmallVec;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::SqlResult;
@@ -21,7 +23,7 @@ pub(super) struct Table {
     is_left: bool,
     entries: Vec<Entry>,
     /// The first and the last entry with each key.
-    chains: KeyMap<(usize, usize)>,
+    chains: HashMap<SmallVec<[u8; 24]>, (usize, usize)>,
     key: Vec<u8>,
     /// The pair that the filter is tested on.
     pair: Row,
@@ -44,7 +46,7 @@ pub(super) struct Probe {
 impl Table {
     pub fn new(plan: &Arc<Join>) -> Self {
         let (plan, is_left) = (plan.clone(), plan.method == JoinMethod::HashLeft);
-        let (entries, chains, kept) = (Vec::new(), KeyMap::default(), Kept::new());
+        let (entries, chains, kept) = (Vec::new(), HashMap::default(), Kept::new());
         Self { plan, is_left, entries, chains, key: Vec::new(), pair: Row::new(), kept }
     }
 
@@ -80,10 +82,10 @@ impl Table {
         for row in rows {
             let at = self.entries.len();
             if self.compute_key(&row, self.is_left, eval)? {
-                match self.chains.get_mut(&self.key) {
+                match self.chains.get_mut(&self.key[..]) {
                     Some((_, last)) => self.entries[std::mem::replace(last, at)].next = Some(at),
                     None => {
-                        self.chains.insert(self.key.clone(), (at, at));
+                        self.chains.insert(SmallVec::from_slice(&self.key), (at, at));
                         bytes += ENTRY_BYTES + self.key.len();
                     }
                 }
@@ -98,7 +100,8 @@ impl Table {
 
     pub fn probe(&mut self, row: Row, eval: &EvalContext<'_>) -> SqlResult<Probe> {
         let is_whole = !self.entries.is_empty() && self.compute_key(&row, !self.is_left, eval)?;
-        let at = is_whole.then(|| self.chains.get(&self.key)).flatten().map(|(first, _)| *first);
+        let at =
+            is_whole.then(|| self.chains.get(&self.key[..])).flatten().map(|(first, _)| *first);
         Ok(Probe { row, at, has_partner: false })
     }
 
