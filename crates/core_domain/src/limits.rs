@@ -50,9 +50,9 @@ listed_enum! {
         ExchangePageBytes,
         /// Rows in one segment of the column cache.
         SegmentRows,
-/// Members of one partition of a vector index.
-VectorPartitionMembers,
-/// Rows that one transaction moves from the queue of a vector index into its tree.
+        /// Members of one partition of a vector index.
+        VectorPartitionMembers,
+        /// Rows that one transaction moves from the queue of a vector index into its tree.
         VectorBatchRows,
         /// Bytes of a value that stays in its row.
         InlineValueBytes,
@@ -60,6 +60,8 @@ VectorPartitionMembers,
         ValueChunkBytes,
         /// Bytes of rows that the job of a schema change reads between two checkpoints.
         CheckpointBytes,
+        /// Keys in one page of the span cache.
+        CachePageKeys,
     }
 }
 
@@ -106,6 +108,7 @@ impl Limit {
             Self::InlineValueBytes => 12,
             Self::ValueChunkBytes => 32,
             Self::CheckpointBytes => 600,
+            Self::CachePageKeys => 4,
         }
     }
 }

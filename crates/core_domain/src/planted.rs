@@ -141,6 +141,8 @@ listed_enum! {
         ReplaysAbortNothing,
         /// An online schema change does not catch up once it has its locks.
         LastCatchUpIsSkipped,
+        /// A page of the span cache serves readers that still see rows whose deletions it has forgotten.
+        CachedSpansForgetRows,
     }
 }
 

@@ -1,7 +1,7 @@
-//! Puts the row cache, the key cache and the change index in front of any engine.
+//! Puts the row cache, the span cache and the change index in front of any engine.
 //!
 //! ```text
-//! write   change index ─▶ key cache ─▶ row cache: invalidate ─▶ engine ─▶ row cache: refill
+//! write   change index ─▶ both caches: begin ─▶ engine ─▶ both caches: end
 //! ```
 //!
 //! All three must see every write before a reader can, so nothing may write to the wrapped engine directly. Readers ask for the
@@ -15,9 +15,10 @@ use crate::engine::{
 use crate::error::StorageResult;
 use crate::gc::Garbage;
 use crate::hidden_part::HiddenPart;
-use crate::key_cache::KeyCache;
+use crate::keyspace::behind_versions;
 use crate::row_cache::RowCache;
 use crate::space::Claim;
+use crate::span_cache::SpanCache;
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub const ROW_CACHE_BYTES_DEFAULT: usize = 256 << 20;
 pub struct CachedEngine<E> {
     inner: E,
     rows: RowCache,
-    keys: KeyCache,
+    spans: SpanCache,
     changes: ChangeIndex,
 }
 
@@ -37,9 +38,10 @@ impl<E: Engine> CachedEngine<E> {
         Self::with_row_cache(inner, ROW_CACHE_BYTES_DEFAULT)
     }
 
+    /// The span cache takes a quarter as much in addition.
     pub fn with_row_cache(inner: E, bytes_max: usize) -> Self {
-        let rows = RowCache::new(bytes_max);
-        Self { inner, rows, keys: KeyCache::default(), changes: ChangeIndex::default() }
+        let (rows, spans) = (RowCache::new(bytes_max), SpanCache::new(bytes_max / 4));
+        Self { inner, rows, spans, changes: ChangeIndex::default() }
     }
 
     /// For what only this kind of engine can do, such as closing or crashing. Never write through it.
@@ -61,8 +63,8 @@ impl<E: Engine> EngineReader for CachedEngine<E> {
         Some(&self.rows)
     }
 
-    fn key_cache(&self) -> Option<&KeyCache> {
-        Some(&self.keys)
+    fn span_cache(&self) -> Option<&SpanCache> {
+        Some(&self.spans)
     }
 }
 
@@ -73,11 +75,12 @@ impl<E: Engine> Engine for CachedEngine<E> {
 
     fn write_borrowed(&self, batch: &WriteBatch, sync: bool) -> StorageResult<()> {
         self.changes.note(batch.ops());
-        let _adding = self.keys.begin(batch.ops().iter().filter_map(BatchOp::row_key));
+        let in_spans = self.spans.begin(batch.ops());
         let mut writing = self.rows.begin(batch.ops());
         let written = self.inner.write_borrowed(batch, sync);
-        if written.is_err() {
-            writing.cancel_refill();
+        match written {
+            Ok(()) => in_spans.succeed(),
+            Err(_) => writing.cancel_refill(),
         }
         self.rows.end(writing, batch.ops());
         written
@@ -86,10 +89,13 @@ impl<E: Engine> Engine for CachedEngine<E> {
     fn ingest(&self, versions: &HiddenPart) -> StorageResult<()> {
         let Some((first, last)) = versions.bounds() else { return Ok(()) };
         self.changes.note_span(&first, &last, versions.at);
-        let _adding = self.keys.begin_between(&first, &last, versions.row_keys());
+        let (start, end) = (first.clone().into(), behind_versions(&last).into());
+        let as_for_pages = [BatchOp::DeleteRange { cf: Cf::Data, start, end }];
+        let in_spans = self.spans.begin(&as_for_pages);
         let writing = self.rows.begin_between(&first, &last, versions.row_keys());
         let written = self.inner.ingest(versions);
         self.rows.end(writing, &[]);
+        in_spans.succeed();
         written
     }
 
@@ -184,8 +190,8 @@ impl<E: Engine> Engine for CachedEngine<E> {
             ),
             (
                 "shanghai_storage_key_cache_bytes",
-                "Bytes in the cache of keys.",
-                self.keys.bytes() as f64,
+                "Bytes in the cache of spans.",
+                self.spans.bytes() as f64,
             ),
         ];
         let own = own.into_iter().map(|(name, help, value)| EngineMetric { name, help, value });

@@ -13,10 +13,10 @@ use crate::change_index::ChangeIndex;
 use crate::error::{StorageError, StorageResult};
 use crate::gc::Garbage;
 use crate::hidden_part::HiddenPart;
-use crate::key_cache::KeyCache;
 use crate::keyspace::SUFFIX;
 use crate::row_cache::RowCache;
 use crate::space::Claim;
+use crate::span_cache::SpanCache;
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
@@ -201,8 +201,8 @@ pub trait EngineReader: Send + Sync {
     fn row_cache(&self) -> Option<&RowCache> {
         None
     }
-    /// Which keys some spans have, of what is read now.
-    fn key_cache(&self) -> Option<&KeyCache> {
+    /// The newest versions of all keys in some spans, of what is read now.
+    fn span_cache(&self) -> Option<&SpanCache> {
         None
     }
 }

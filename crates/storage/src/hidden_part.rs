@@ -135,7 +135,7 @@ mod tests {
         // The second part begins in an index of which nothing is cached.
         for first in [key(2, 0), key(1, 0)] {
             let engine = CachedEngine::new(CrashEngine::new());
-            // So many misses that the key cache takes the gap.
+            // So many misses that the span cache takes the gap.
             for row in 1..40 {
                 assert_eq!(newest(&engine, &key(2, row)).unwrap(), None);
             }
@@ -143,7 +143,7 @@ mod tests {
             let is_in_rows =
                 || engine.row_cache().unwrap().get(&encode_key(in_rows.as_ref())).is_some();
             let is_in_keys =
-                || engine.key_cache().unwrap().is_absent(&encode_key(in_keys.as_ref()));
+                || engine.span_cache().unwrap().newest(&encode_key(in_keys.as_ref())).is_some();
             assert!(is_in_rows() && is_in_keys());
             let writes =
                 [&first, &in_rows, &in_keys].map(|key| (key.as_slice(), Some(&b"row"[..])));

@@ -38,7 +38,7 @@ pub fn encode_key(user_key: &[u8]) -> Vec<u8> {
 }
 
 /// As [`encode_key`], appending to a buffer.
-pub(crate) fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
+pub fn append_key(out: &mut Vec<u8>, user_key: &[u8]) {
     out.reserve(encoded_len(user_key.len()) + SUFFIX);
     let mut rest = user_key;
     while rest.len() > GROUP {
@@ -162,11 +162,6 @@ pub fn span_bounds(span: &Span) -> (Vec<u8>, Option<Vec<u8>>) {
 /// A bound above every version of the key with these groups, and below the next key.
 pub(crate) fn behind_versions(groups: &[u8]) -> Vec<u8> {
     [groups, &[0xff; SUFFIX + 1]].concat()
-}
-
-/// A bound above every key that starts with the same eight bytes as the one with these groups.
-pub(crate) fn end_of_first_group(groups: &[u8]) -> [u8; GROUP + 1] {
-    std::array::from_fn(|at| if at < GROUP { groups[at] } else { MORE + 1 })
 }
 
 /// An upper bound that is above every engine key of the replicated families, for engines that

@@ -14,13 +14,13 @@
 //! hidden.rs        versions of transactions that were not decided when they wrote them
 //! hidden_part.rs   those of one part, packed
 //! gc.rs           what nobody may ask for any more, and how it goes
-//! key_cache.rs     the keys of hot spans, and gaps without keys
 //! keyspace.rs      user keys to engine keys, spans to bounds
 //! lookup.rs        exact reads of many keys by one cursor
 //! mvcc.rs          versions of a key: formats, point reads
 //! row_cache.rs     newest versions of rows that are read one by one
 //! scan.rs          scans at a timestamp
 //! space.rs         how much room the file system has
+//! span_cache.rs    newest versions of all keys in some spans
 //! span_reader.rs   the rows of spans, from the caches or by a scan
 //! sync_mark.rs     detects a write-ahead log that has lost synced writes
 //! ```
@@ -43,7 +43,6 @@ mod file_keys;
 pub mod gc;
 pub mod hidden;
 mod hidden_part;
-mod key_cache;
 pub mod keyspace;
 pub mod lookup;
 pub mod mvcc;
@@ -51,6 +50,7 @@ pub mod rocks_engine;
 pub mod row_cache;
 mod scan;
 mod space;
+mod span_cache;
 mod span_reader;
 mod sync_mark;
 
@@ -68,10 +68,10 @@ pub use fail_stop::{fail_stop, replace_file, sync_directory};
 pub use file_keys::{FileKey, file_keys, first_undecryptable, readable_file_keys};
 pub use gc::{Garbage, Marks};
 pub use hidden_part::HiddenPart;
-pub use key_cache::KeyCache;
 pub use lookup::Lookup;
 pub use rocks_engine::{RocksEngine, RocksOptions};
 pub use row_cache::RowCache;
 pub use space::{Claim, Space, space_of};
+pub use span_cache::SpanCache;
 pub use span_reader::SpanReader;
 pub use sync_mark::{LogLoss, LossKind};

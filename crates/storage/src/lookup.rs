@@ -76,11 +76,6 @@ impl<'a> Ascending<'a> {
         }
         Ok(Some((self.cursor.key(), self.cursor.value())))
     }
-
-    /// Whether every seek so far has found the next key, also if that is of another user key.
-    pub fn sees_all_keys(&self) -> bool {
-        !self.is_by_key
-    }
 }
 
 /// Exact reads in one family, all by one cursor if they are many.

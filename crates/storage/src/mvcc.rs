@@ -28,6 +28,7 @@ use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
 use crate::keyspace::{SUFFIX, append_key, behind_versions, span_bounds, version_timestamp};
 use crate::lookup::{Ascending, is_gap, is_many};
 use crate::row_cache::{ABSENT, RowCache, Ticket};
+use crate::span_cache::{ABSENT_KEY_COST, Fill};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId, Value};
 
@@ -62,7 +63,7 @@ pub(crate) struct StoredVersion<'v> {
 }
 
 impl StoredVersion<'_> {
-    fn copied(self) -> Version {
+    pub fn copied(self) -> Version {
         Version {
             commit: self.commit,
             start: self.start,
@@ -128,18 +129,17 @@ pub(crate) fn seen<'v>(
 }
 
 /// The version under `commit`, if it is known for ever what became of it.
-fn settled(
+pub(crate) fn settled<'v>(
     fates: Option<&dyn Fates>,
     commit: Timestamp,
-    stored: &[u8],
-) -> StorageResult<Option<Version>> {
+    stored: &'v [u8],
+) -> StorageResult<Option<StoredVersion<'v>>> {
     if !is_hidden(stored) {
-        return decode_version(commit, stored).map(Some);
+        return parse_version(commit, stored).map(Some);
     }
     let (mark, value) = decode_hidden(stored)?;
     let decided = fates.and_then(|fates| fates.committed(mark.start));
-    let value = value.map(Bytes::copy_from_slice);
-    Ok(decided.map(|commit| Version { commit, start: mark.start, value }))
+    Ok(decided.map(|commit| StoredVersion { commit, start: mark.start, value }))
 }
 
 /// Whether a version's stored bytes are those of a deletion.
@@ -271,10 +271,12 @@ impl<'a> PointReader<'a> {
             self.there_since = Some(there_since);
             return Ok(Some(newest));
         }
-        let keys = self.reader.key_cache().filter(|_| matches!(self.cursor, PointCursor::One(_)));
-        if keys.is_some_and(|keys| keys.is_absent(&self.target)) {
-            self.top = Timestamp::ZERO;
-            return Ok(None);
+        let spans = self.reader.span_cache();
+        let mut listed = spans.and_then(|spans| spans.newest(&self.target));
+        let is_final = |found: &Version| found.commit <= at && self.cache_use != CacheUse::Fill;
+        if let Some(newest) = listed.take_if(|newest| newest.as_ref().is_none_or(is_final)) {
+            self.top = newest.as_ref().map_or(Timestamp::ZERO, |newest| newest.commit);
+            return Ok(newest);
         }
         if let CacheUse::Read(misses) = &mut self.cache_use {
             *misses += 1;
@@ -283,12 +285,20 @@ impl<'a> PointReader<'a> {
             }
             return self.seek(at);
         }
-        let is_first = matches!(self.cursor, PointCursor::One(None));
-        if is_first || matches!(self.cursor, PointCursor::Many(None)) {
+        let is_first = self.ticket.is_none() && matches!(self.cursor, PointCursor::One(None));
+        if is_first || (self.ticket.is_none() && matches!(self.cursor, PointCursor::Many(None))) {
             self.ticket = Some(Box::new(cache.ticket()));
+            // What was read before the ticket may be outdated.
+            listed = listed.and_then(|_| spans?.newest(&self.target));
         }
         let prefix = self.target.len();
-        let newest = self.seek(Timestamp::MAX)?;
+        let newest = match listed.flatten() {
+            Some(newest) => {
+                (self.top, self.passed) = (newest.commit, false);
+                Some(newest)
+            }
+            None => self.seek(Timestamp::MAX)?,
+        };
         self.target.truncate(prefix);
         // Above what is kept lies nothing that may show later.
         if let (Some(newest), Some(ticket), false) = (&newest, &self.ticket, self.passed) {
@@ -305,7 +315,10 @@ impl<'a> PointReader<'a> {
         }
         if let (None, Some(ticket), false, true) = (&newest, &self.ticket, self.passed, is_first) {
             cache.fill(ticket, &self.target, &ABSENT);
-            keys.map_or(Ok(()), |keys| keys.offer_gap(self.reader, &self.target))?;
+            if let Some(spans) = spans {
+                spans.fill(self.reader, Fill::GapAt(&self.target), self.fates);
+                spans.note_miss(ABSENT_KEY_COST);
+            }
         }
         match newest {
             Some(newest) if newest.commit > at => self.seek(at),
@@ -401,7 +414,7 @@ fn fill_neighbours(
             last.clear();
             last.extend_from_slice(groups);
             if let Some(newest) = settled(fates, version_timestamp(found), cursor.value())? {
-                present += usize::from(cache.fill(ticket, &last, &newest));
+                present += usize::from(cache.fill(ticket, &last, &newest.copied()));
             }
             if present == PRESENT_MAX {
                 break;

@@ -141,20 +141,6 @@ impl RowCache {
     /// The newest version under the groups of a user key (`keyspace::encode_key`), if it is known,
     /// and since when at the latest there has always been one that is no deletion.
     pub fn get(&self, key: &[u8]) -> Option<(Version, Timestamp)> {
-        self.with_row(key, |row| (row.version(), row.there_since))
-    }
-
-    /// Lends `read` the value that a reader at `at` sees, or `None` for no row. `None` if that is not cached.
-    pub(crate) fn lend<T>(
-        &self,
-        key: &[u8],
-        at: Timestamp,
-        read: impl FnOnce(Option<&[u8]>) -> T,
-    ) -> Option<T> {
-        self.with_row(key, |row| (row.commit <= at).then(|| read(row.value()))).flatten()
-    }
-
-    fn with_row<T>(&self, key: &[u8], read: impl FnOnce(&Row) -> T) -> Option<T> {
         let (at, hash) = self.place(key);
         let mut shard = self.lock_for(at, key);
         let row = shard.rows.find_mut(hash, |row| row.key() == key)?;
@@ -162,7 +148,7 @@ impl RowCache {
         if !row.used {
             row.used = true;
         }
-        let found = read(row);
+        let found = (row.version(), row.there_since);
         shard.hits += 1;
         Some(found)
     }
@@ -489,6 +475,26 @@ mod tests {
         batch.delete_range(Cf::Data, encode_key(b"a"), encode_key(b"b"));
         engine.write(batch, false).unwrap();
         assert_eq!(newest(&engine, &key).unwrap(), None);
+    }
+
+    #[test]
+    fn what_an_older_cursor_reads_is_not_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = CachedEngine::open(dir.path());
+        let write = |key, commit| {
+            let mut batch = WriteBatch::new();
+            put(&mut batch, key, commit, Some("x"));
+            engine.write(batch, false).unwrap();
+        };
+        let [a, b] = [b"a", b"b"].map(|name| Key::from(&name[..]));
+        write("a", 20);
+        newest(&engine, &a).unwrap();
+        write("b", 10);
+        let mut reader = crate::mvcc::PointReader::new(&engine, 2);
+        assert_eq!(reader.at(&a, Timestamp(15)).unwrap(), None);
+        write("b", 30);
+        assert_eq!(reader.at(&b, Timestamp(15)).unwrap(), Some(version(10, "x")));
+        assert_eq!(newest(&engine, &b).unwrap(), Some(version(30, "x")));
     }
 
     #[test]

@@ -35,8 +35,6 @@ pub struct Scan<'a> {
     leaps: Vec<Run>,
     /// Versions stepped over.
     steps: u64,
-    /// Those of them that lie below the visible version of a row.
-    superseded: u64,
     /// The run of deleted keys that the scan is in, and the longest before it.
     run: Option<Run>,
     longest: Option<Run>,
@@ -83,7 +81,6 @@ impl<'a> Scan<'a> {
             value: Vec::new(),
             leaps: Vec::new(),
             steps: 0,
-            superseded: 0,
             run: None,
             longest: None,
         }
@@ -100,16 +97,15 @@ impl<'a> Scan<'a> {
         self
     }
 
-    /// Restricts the scan to a part of its span, which lies after all that it has read.
-    pub fn enter(&mut self, part: &Span) {
+    /// Restricts the scan to a part of its span, which lies after all that it has read. The bounds are engine keys.
+    pub(crate) fn enter(&mut self, lower: &[u8], upper: Option<&[u8]>) {
         // The keys between two parts are not examined, so a run cannot continue across them.
         self.end_run();
-        let (lower, upper) = span_bounds(part);
         let (near, far) = if self.reverse { (upper, Some(lower)) } else { (Some(lower), upper) };
-        self.bound = far;
+        self.bound = far.map(<[u8]>::to_vec);
         let Some(near) = near else { return };
         let reverse = self.reverse;
-        let is_before = |key: &[u8]| (key < near.as_slice()) != reverse;
+        let is_before = |key: &[u8]| (key < near) != reverse;
         // Where the parts lie far apart, steps are wasted, so only an occasional part tries them.
         let tries_steps = self.seeks < 2 || self.seeks.is_multiple_of(STEPS_MAX);
         for _ in 0..if tries_steps { STEPS_MAX / 2 } else { 0 } {
@@ -122,7 +118,7 @@ impl<'a> Scan<'a> {
         self.seeks = if is_far { self.seeks + 1 } else { 0 };
         if is_far {
             // No version's key equals a bound, which has no timestamp.
-            if reverse { self.cursor.seek_for_prev(&near) } else { self.cursor.seek(&near) }
+            if reverse { self.cursor.seek_for_prev(near) } else { self.cursor.seek(near) }
         }
     }
 
@@ -250,11 +246,6 @@ impl<'a> Scan<'a> {
         self.steps
     }
 
-    /// Old versions of rows that it has stepped over so far.
-    pub(crate) fn superseded(&self) -> u64 {
-        self.superseded
-    }
-
     /// Of what was read so far, the longest run of neighbouring keys that are deleted for every reader at or above its
     /// newest tombstone.
     pub fn longest_run(&mut self) -> Option<Run> {
@@ -301,10 +292,6 @@ impl<'a> Scan<'a> {
         Ok(true)
     }
 
-    fn count_if_superseded(&mut self) {
-        self.superseded += u64::from(self.visible.is_some_and(|version| !version.is_deletion));
-    }
-
     fn has_own(&self) -> bool {
         self.fates.is_some_and(|fates| fates.has_own())
     }
@@ -313,7 +300,6 @@ impl<'a> Scan<'a> {
     fn forward(&mut self, newest: Timestamp) -> StorageResult<()> {
         let (mut here, mut is_newest, mut steps) = (Some(newest), true, 0);
         while let Some(commit) = here {
-            self.count_if_superseded();
             if self.visible.is_none() {
                 let is_visible =
                     (commit <= self.at || self.has_own()) && self.take_version(commit)?;
@@ -347,7 +333,6 @@ impl<'a> Scan<'a> {
         let has_own = self.has_own();
         while let Some(commit) = here {
             self.steps += 1;
-            self.count_if_superseded();
             if !has_own && (commit > self.at || steps >= STEPS_MAX) {
                 if commit <= self.at {
                     self.seek_visible()?;

@@ -1,24 +1,19 @@
-//! Reads the rows of some spans at a timestamp: from the key cache and the row cache where the keys of a span are cached,
-//! and otherwise by one [`Scan`] over all of them.
+//! Reads the rows of some spans at a timestamp: from the span cache as far as it has them, and otherwise by one [`Scan`] over all
+//! of them.
 
 use crate::engine::EngineReader;
 use crate::error::StorageResult;
 use crate::gc::Run;
 use crate::hidden::Fates;
-use crate::key_cache::{FILL_KEYS_MAX, KeyCache};
-use crate::keyspace::{behind_versions, decode_key_into, span_bounds};
+use crate::keyspace::{append_key, decode_key_into, span_bounds};
 use crate::mvcc::PointReader;
 use crate::scan::Scan;
+use crate::span_cache::{Fill, Lookup, Newest, Page, SEEK_COST, SpanCache};
 use core_domain::{Key, Span, Timestamp};
+use std::sync::Arc;
 
-/// Keys that are taken from the key cache at once. Batches grow, since a LIMIT may need only a few.
-const FIRST_BATCH_KEYS: usize = 32;
-const BATCH_KEYS_MAX: usize = 512;
-/// A span is hot if a scan steps over this many old versions for each row, and at least so many in all.
-const HOT_STEPS_PER_ROW: u64 = 2;
-const HOT_STEPS_MIN: u64 = 32;
-/// Where deleted keys outnumber the rows by so many, a scan is better: it skips them and reports them as garbage.
-const DELETED_SURPLUS_MAX: isize = 64;
+/// So that the scan of a large table leaves little of it in the cache. Repeated scans of a small one soon cache it all.
+const FILLS_PER_SPAN_MAX: usize = 2;
 
 pub struct SpanReader<'a> {
     engine: &'a dyn EngineReader,
@@ -27,8 +22,16 @@ pub struct SpanReader<'a> {
     reverse: bool,
     leaps: &'a [Run],
     fates: Option<&'a dyn Fates>,
-    /// Made when it is first needed.
+    /// The unread part of the current span, as engine keys. An empty `upper` is the end of all keys.
+    lower: Vec<u8>,
+    upper: Vec<u8>,
+    /// The user key of the current row.
+    key: Vec<u8>,
+    /// The page that was read last. It often has the next span too.
+    page: Option<Arc<Page>>,
+    /// These are made when they are first needed.
     scan: Option<Scan<'a>>,
+    single_rows: Option<PointReader<'a>>,
 }
 
 impl<'a> SpanReader<'a> {
@@ -41,7 +44,22 @@ impl<'a> SpanReader<'a> {
         leaps: &'a [Run],
         fates: Option<&'a dyn Fates>,
     ) -> Self {
-        Self { engine, spans, at, reverse, leaps, fates, scan: None }
+        let [lower, upper, key] = Default::default();
+        let (page, scan, single_rows) = (None, None, None);
+        Self {
+            engine,
+            spans,
+            at,
+            reverse,
+            leaps,
+            fates,
+            lower,
+            upper,
+            key,
+            page,
+            scan,
+            single_rows,
+        }
     }
 
     /// Calls `take` with the key and value of each visible row of `span`, which is the next of the spans. If `take`
@@ -54,33 +72,26 @@ impl<'a> SpanReader<'a> {
         span: &Span,
         mut take: impl FnMut(&[u8], &[u8]) -> bool,
     ) -> StorageResult<Option<Key>> {
-        // Many spans are those of a lookup join, which share one cursor.
-        let cache = self.engine.key_cache().filter(|_| self.spans.len() == 1);
-        let Some((cache, (mut lower, Some(mut upper)))) =
-            cache.map(|cache| (cache, span_bounds(span)))
-        else {
-            let scan = self.scan();
-            scan.enter(span);
-            return Ok(scan.visit(take)?.map(Key::from));
-        };
-        if let Some(last) = self.visit_listed(cache, &mut lower, &mut upper, &mut take)? {
-            return Ok(Some(last));
+        self.lower.clear();
+        self.upper.clear();
+        append_key(&mut self.lower, span.start.as_slice());
+        if !span.end.is_empty() {
+            append_key(&mut self.upper, span.end.as_slice());
         }
-        if lower >= upper {
-            return Ok(None);
+        let cache = self.engine.span_cache().filter(|_| !span.end.is_empty());
+        if let Some(cache) = cache {
+            if self.visit_pages(cache, &mut take)? {
+                return Ok(Some(self.key.as_slice().into()));
+            }
+            if self.lower >= self.upper {
+                return Ok(None);
+            }
         }
-        let scan =
-            Scan::between(self.engine, lower.clone(), Some(upper.clone()), self.at, self.reverse);
-        let scan = self.scan.insert(scan.leaping(self.leaps).with(self.fates));
-        let mut rows = 0;
-        let last = scan.visit(|key, value| {
-            rows += 1;
-            take(key, value)
-        });
-        let last = last?.map(Key::from);
-        let is_hot = scan.superseded() >= HOT_STEPS_MIN.max(HOT_STEPS_PER_ROW * rows);
-        if is_hot && last.is_none() && rows < FILL_KEYS_MAX as u64 {
-            cache.offer_hot(self.engine, &lower..&upper)?;
+        let scan = self.scan_the_rest();
+        let steps = scan.steps();
+        let last = scan.visit(take)?.map(Key::from);
+        if let Some(cache) = cache {
+            cache.note_miss(SEEK_COST + scan.steps() - steps);
         }
         Ok(last)
     }
@@ -90,63 +101,90 @@ impl<'a> SpanReader<'a> {
         self.scan.map_or((0, None), |mut scan| (scan.steps(), scan.longest_run()))
     }
 
-    /// The scan over all spans.
-    fn scan(&mut self) -> &mut Scan<'a> {
-        self.scan.get_or_insert_with(|| {
-            let (first, last) = (&self.spans[0], &self.spans[self.spans.len() - 1]);
-            let (low, high) = if self.reverse { (last, first) } else { (first, last) };
-            let hull = Span::new(low.start.clone(), high.end.clone());
-            Scan::new(self.engine, &hull, self.at, self.reverse)
-                .leaping(self.leaps)
-                .with(self.fates)
-        })
+    /// The scan over this and all later spans, restricted to the unread part of this one.
+    fn scan_the_rest(&mut self) -> &mut Scan<'a> {
+        let upper = (!self.upper.is_empty()).then_some(&self.upper[..]);
+        let scan = self.scan.get_or_insert_with(|| {
+            let last = span_bounds(&self.spans[self.spans.len() - 1]);
+            let (lower, upper) = match self.reverse {
+                true => (last.0, upper.map(<[u8]>::to_vec)),
+                false => (self.lower.clone(), last.1),
+            };
+            let scan = Scan::between(self.engine, lower, upper, self.at, self.reverse);
+            scan.leaping(self.leaps).with(self.fates)
+        });
+        if self.spans.len() > 1 {
+            scan.enter(&self.lower, upper);
+        }
+        scan
     }
 
-    /// As [`visit`](Self::visit), for as long as the keys between the bounds are cached. It moves the near bound on.
-    fn visit_listed(
-        &self,
-        cache: &KeyCache,
-        lower: &mut Vec<u8>,
-        upper: &mut Vec<u8>,
+    /// As [`visit`](Self::visit), for as long as the span is cached. True if `take` has had enough.
+    fn visit_pages(
+        &mut self,
+        cache: &SpanCache,
         take: &mut impl FnMut(&[u8], &[u8]) -> bool,
-    ) -> StorageResult<Option<Key>> {
-        let mut rows = PointReader::new(self.engine, BATCH_KEYS_MAX).cached().with(self.fates);
-        // The row cache has committed versions only.
-        let values = self.engine.row_cache().filter(|_| !self.fates.is_some_and(Fates::has_own));
-        let (mut count, mut deleted_surplus, mut key) = (FIRST_BATCH_KEYS, 0, Vec::new());
-        while let Some(keys) = cache.hot_keys(&lower[..]..&upper[..], self.reverse, count) {
-            for (groups, _) in keys.iter() {
-                key.clear();
-                decode_key_into(groups, &mut key)?;
-                let mut offer = |value: Option<&[u8]>| value.map(|value| take(&key, value));
-                let has_enough =
-                    match values.and_then(|values| values.lend(groups, self.at, &mut offer)) {
-                        Some(has_enough) => has_enough,
-                        None => offer(
-                            rows.of_groups(groups, self.at)?
-                                .and_then(|version| version.value)
-                                .as_deref(),
-                        ),
-                    };
-                match has_enough {
-                    Some(true) => return Ok(Some(key.into())),
-                    Some(false) => deleted_surplus -= 1,
-                    None => deleted_surplus += 1,
-                }
+    ) -> StorageResult<bool> {
+        let mut fills = 0;
+        while self.lower < self.upper {
+            let Some(page) = self.next_page(cache, &mut fills) else { break };
+            if self.visit_page(&page, take)? {
+                return Ok(true);
             }
-            let Some((last, _)) = keys.iter().nth(count - 1) else {
-                upper.clone_from(lower);
-                break;
-            };
             match self.reverse {
-                true => *upper = last.to_vec(),
-                false => *lower = behind_versions(last),
+                true => page.span().start.clone_into(&mut self.upper),
+                false => page.span().end.clone_into(&mut self.lower),
             }
-            if deleted_surplus > DELETED_SURPLUS_MAX {
-                cache.forget(last);
-            }
-            count = BATCH_KEYS_MAX.min(4 * count);
+            self.page = Some(page);
         }
-        Ok(None)
+        Ok(false)
+    }
+
+    fn next_page(&mut self, cache: &SpanCache, fills: &mut usize) -> Option<Arc<Page>> {
+        let (start, end) = (&self.lower[..], &self.upper[..]);
+        let fill = if self.reverse { Fill::Until { start, end } } else { Fill::From(start) };
+        if let Some(page) = self.page.take().filter(|page| fill.is_in(&page.span())) {
+            return Some(page);
+        }
+        loop {
+            match cache.first_page(start..end, self.reverse, self.at) {
+                Lookup::Hit(page) => return Some(page),
+                Lookup::Miss
+                    if *fills < FILLS_PER_SPAN_MAX && cache.fill(self.engine, fill, self.fates) =>
+                {
+                    *fills += 1;
+                }
+                Lookup::Miss | Lookup::Unusable => return None,
+            }
+        }
+    }
+
+    fn visit_page(
+        &mut self,
+        page: &Page,
+        take: &mut impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> StorageResult<bool> {
+        let mut rows = page.rows(&self.lower..&self.upper, self.at);
+        while let Some((groups, newest)) = if self.reverse { rows.next_back() } else { rows.next() }
+        {
+            let version;
+            let value = match newest {
+                Newest::Value(value) => Some(value),
+                Newest::Deleted => None,
+                Newest::InEngine => {
+                    let reader = || PointReader::new(self.engine, usize::MAX).with(self.fates);
+                    version =
+                        self.single_rows.get_or_insert_with(reader).of_groups(groups, self.at)?;
+                    version.as_ref().and_then(|version| version.value.as_deref())
+                }
+            };
+            let Some(value) = value else { continue };
+            self.key.clear();
+            decode_key_into(groups, &mut self.key)?;
+            if take(&self.key, value) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

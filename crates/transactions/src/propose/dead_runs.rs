@@ -18,7 +18,7 @@
 use core_domain::{Key, PackedWrites, Span, Timestamp};
 use std::collections::VecDeque;
 use storage::gc::Run;
-use storage::keyspace::{encode_key, span_bounds};
+use storage::keyspace::{append_key, encode_key, span_bounds};
 
 /// Fewer deleted keys are stepped over.
 pub(crate) const DEAD_KEYS_MIN: u64 = 64;
@@ -63,11 +63,11 @@ impl DeadRuns {
         if !self.watching {
             return;
         }
-        let encoded = encode_key(key.as_ref());
+        let is_full = self.written.len() == WRITTEN_MAX;
+        let mut encoded = is_full.then(|| self.written.pop_front()).flatten().unwrap_or_default();
+        encoded.clear();
+        append_key(&mut encoded, key.as_ref());
         self.runs.retain(|run| !is_in(run, &encoded));
-        if self.written.len() == WRITTEN_MAX {
-            self.written.pop_front();
-        }
         self.written.push_back(encoded);
         self.count += 1;
     }
