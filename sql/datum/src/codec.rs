@@ -469,7 +469,7 @@ fn read_record(input: &[u8]) -> Result<Option<Datum>> {
     Ok(Some(Datum::named_record(names, types.into(), fields)))
 }
 
-fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {
+pub(crate) fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {
     let (tag, after) = rest.split_first()?;
     *rest = after;
     let text = |rest: &mut &[u8]| std::str::from_utf8(read_sized(rest)?).ok().map(Box::from);
@@ -485,9 +485,12 @@ fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {
         }
         jsonb_tag::OBJECT => {
             let count = read_varint(rest)?;
-            let entries: Option<Vec<_>> =
-                (0..count).map(|_| Some((text(rest)?, read_jsonb(rest)?))).collect();
-            Jsonb::object(entries?)
+            // A damaged count must not reserve much.
+            let mut entries = Vec::with_capacity(count.min(64) as usize);
+            for _ in 0..count {
+                entries.push((text(rest)?, read_jsonb(rest)?));
+            }
+            Jsonb::object(entries)
         }
         _ => return None,
     })

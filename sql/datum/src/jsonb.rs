@@ -48,6 +48,12 @@ impl JsonbObject {
     /// Normalises: of equal keys the last one stays.
     pub fn from_entries(mut entries: Vec<(Box<str>, Jsonb)>) -> Self {
         metering::reserve(size_of_val(entries.as_slice()));
+        // As those of a stored value are.
+        if entries.is_sorted_by(|(a, _), (b, _)| (a.len(), a.as_bytes()) < (b.len(), b.as_bytes()))
+        {
+            entries.shrink_to_fit();
+            return Self { entries };
+        }
         entries.sort_by(|(a, _), (b, _)| (a.len(), a.as_bytes()).cmp(&(b.len(), b.as_bytes())));
         // The sort is stable, so of a run of equal keys the last was written last.
         let mut unique: Vec<(Box<str>, Jsonb)> = Vec::with_capacity(entries.len());

@@ -74,6 +74,7 @@ pub mod reg;
 pub mod search;
 pub mod seeded_hash;
 mod since;
+pub mod stored_jsonb;
 pub mod text;
 pub mod tid;
 pub mod tid_handles;

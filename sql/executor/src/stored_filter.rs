@@ -1,8 +1,9 @@
 //! The conditions of a scan that can be tested on a row's stored bytes, without decoding it.
 //!
-//! They compare a column with a constant, a list, a LIKE pattern or another column, and may be joined by AND and OR. They
-//! cannot fail, and they are plain data, so a scan can take them to a range on another node as its [`Pushdown`].
+//! They compare a column with a constant, a list, a LIKE pattern or another column, and may be joined by AND and OR. A field of a
+//! jsonb column can stand for a column. They cannot fail, and they are plain data, so a scan can take them to a range on another node as its [`Pushdown`].
 
+mod json_field;
 mod like;
 
 pub use like::Like;
@@ -11,7 +12,7 @@ use crate::table_code::TableCode;
 use bytes::Bytes;
 use catalog::rows::{RowView, Slot};
 use core_domain::Pushdown;
-use datum::{Datum, SqlType, codec};
+use datum::{Datum, SqlType, codec, stored_jsonb};
 use expr::{Comparison, EvalContext, Expr};
 use plan::access::spans::{Fit, fit};
 use plan::keys::{compares_exactly, key_column};
@@ -67,6 +68,12 @@ pub enum Test {
         pattern: Like,
         negated: bool,
     },
+    /// A test of the text that `->>` gives at the end of `path`.
+    JsonField {
+        slot: usize,
+        path: Vec<String>,
+        test: Box<Test>,
+    },
 }
 
 /// How the payloads of a type compare.
@@ -93,7 +100,7 @@ impl StoredFilter {
         code: &TableCode,
         eval: &EvalContext<'_>,
     ) -> (Self, Option<Expr>) {
-        let compiler = Compiler { code, eval };
+        let compiler = Compiler { code, eval, field: None };
         let conjuncts = match filter {
             Some(Expr::And(all)) => all.as_slice(),
             other => other.map_or(&[][..], std::slice::from_ref),
@@ -200,7 +207,8 @@ impl Test {
             Self::Between { slot, .. }
             | Self::Compare { slot, .. }
             | Self::In { slot, .. }
-            | Self::Like { slot, .. } => {
+            | Self::Like { slot, .. }
+            | Self::JsonField { slot, .. } => {
                 payload(slot)?.map_or(Some(false), |own| self.holds_for(own))
             }
         }
@@ -213,7 +221,8 @@ impl Test {
             Self::Between { slot, .. }
             | Self::Compare { slot, .. }
             | Self::In { slot, .. }
-            | Self::Like { slot, .. } => std::slice::from_ref(slot),
+            | Self::Like { slot, .. }
+            | Self::JsonField { slot, .. } => std::slice::from_ref(slot),
         }
     }
 
@@ -236,6 +245,9 @@ impl Test {
                 Some(next?.is_eq() != *negated)
             }
             Self::Like { pattern, negated, .. } => Some(pattern.matches(own) != *negated),
+            Self::JsonField { path, test, .. } => {
+                stored_jsonb::field_text(own, path)?.map_or(Some(false), |own| test.holds_for(&own))
+            }
             Self::All(_) | Self::Any(_) | Self::Null { .. } | Self::Columns { .. } => None,
         }
     }
@@ -289,6 +301,8 @@ impl Accepts {
 struct Compiler<'a> {
     code: &'a TableCode,
     eval: &'a EvalContext<'a>,
+    /// A field of a jsonb column, and that column's slot. No other expression then counts as a column.
+    field: Option<(&'a Expr, usize)>,
 }
 
 #[derive(Clone, Copy)]
@@ -299,6 +313,30 @@ struct Column<'a> {
 
 impl Compiler<'_> {
     fn test(&self, condition: &Expr, depth: usize) -> Option<Test> {
+        self.of_columns(condition, depth).or_else(|| self.of_json_field(condition))
+    }
+
+    fn of_json_field(&self, condition: &Expr) -> Option<Test> {
+        let field = match condition {
+            Expr::InList { arg, .. } | Expr::AnyAll { left: arg, .. } => &**arg,
+            Expr::Call { args, .. } => args.iter().find(|own| json_field::split(own).is_some())?,
+            _ => return None,
+        };
+        let (document, keys) = json_field::split(field)?;
+        let slot = self.column(document)?.slot;
+        let of_field = Compiler { code: self.code, eval: self.eval, field: Some((field, slot)) };
+        let text = of_field.column(field)?;
+        let key = |key: &Expr| Some(self.constant(key, text.ty, text)?.as_str()?.to_owned());
+        let path = keys.into_iter().map(key).collect::<Option<_>>()?;
+        match of_field.of_columns(condition, DEPTH_MAX)? {
+            test @ (Test::Compare { .. } | Test::In { .. } | Test::Like { .. }) => {
+                Some(Test::JsonField { slot, path, test: Box::new(test) })
+            }
+            _ => None,
+        }
+    }
+
+    fn of_columns(&self, condition: &Expr, depth: usize) -> Option<Test> {
         let each = |terms: &[Expr]| match depth < DEPTH_MAX && terms.len() <= BRANCHES_MAX {
             true => terms.iter().map(|term| self.test(term, depth + 1)).collect(),
             false => None,
@@ -353,6 +391,10 @@ impl Compiler<'_> {
     }
 
     fn column(&self, expr: &Expr) -> Option<Column<'_>> {
+        if let Some((field, slot)) = self.field {
+            static TEXT: SqlType = SqlType::Text;
+            return std::ptr::eq(expr, field).then_some(Column { slot, ty: &TEXT });
+        }
         let ordinal = key_column(expr)?;
         let ty = &self.code.table.columns.get(ordinal)?.ty.ty;
         self.code.is_null_if_absent(ordinal).then(|| Column { slot: self.code.slot(ordinal), ty })

@@ -61,7 +61,8 @@ fn matching(test: &Test, columns: &Columns<'_>, among: &BooleanBuffer) -> Option
         Test::Between { slot, .. }
         | Test::Compare { slot, .. }
         | Test::In { slot, .. }
-        | Test::Like { slot, .. } => {
+        | Test::Like { slot, .. }
+        | Test::JsonField { slot, .. } => {
             let column = columns(*slot)?;
             let among = among & &column.present();
             match column.integers() {
