@@ -24,7 +24,13 @@ async fn send(notifier: &mut Client, bursts: usize) {
 async fn nothing_is_kept_without_a_listener() {
     let database = Database::new();
     let mut notifier = database.connect().await;
-    send(&mut notifier, BURSTS_THAT_FIT + 3).await;
+    send(&mut notifier, 1).await;
+    assert_eq!(stored(&database, "notify/").await, 0, "without writes it stores nothing");
+    notifier.run("create table t (n int)").await;
+    for _ in 0..BURSTS_THAT_FIT + 3 {
+        notifier.run("begin; insert into t values (1)").await;
+        notifier.expect(&[(BURST, SENT), ("commit", "COMMIT")]).await;
+    }
     notifier.expect(&[("select pg_notification_queue_usage()", "0\nSELECT 1")]).await;
     until("only the last entry is left", async || stored(&database, "notify/queue/").await == 1)
         .await;

@@ -394,6 +394,19 @@ mod tests {
         assert_eq!(heard(&queue, 0).await, [(3, "y".to_owned()), (4, "z".to_owned())]);
     }
 
+    #[tokio::test]
+    async fn the_queue_may_be_read_while_a_node_has_a_record_and_after_any_proxied_listener() {
+        let kv = Cluster::start(&[1]).await.kv(1);
+        let (here, there) = (queue(&kv).readers, queue(&kv).readers);
+        for position in [None, Some(0), None] {
+            there.publish(position).await.unwrap();
+            assert_eq!(here.may_exist().await.unwrap(), position.is_some());
+        }
+        there.note_proxied().await.unwrap();
+        here.forget_earlier_processes().await.unwrap();
+        assert!(here.may_exist().await.unwrap());
+    }
+
     #[test]
     fn what_one_transaction_sends_is_cut_into_entries_of_bounded_size() {
         let messages: Vec<Message> =

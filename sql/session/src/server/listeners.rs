@@ -192,6 +192,9 @@ impl Listeners {
             self.add(core, database, channels);
             return Ok(());
         }
+        if core.proxied.get().is_some() {
+            self.queue.readers.note_proxied().await?;
+        }
         let mut position = self.lock_position().await?;
         self.read_on(&mut position).await?;
         self.begin_reading(&mut position).await?;
@@ -324,6 +327,15 @@ impl Listeners {
     }
 
     // ---- telling ----
+
+    /// False if no session in the cluster listens.
+    ///
+    /// # Errors
+    /// Of the store.
+    pub async fn may_exist(&self) -> SqlResult<bool> {
+        let is_any_here = self.index.lock().readers().next().is_some();
+        Ok(is_any_here || self.queue.readers.may_exist().await?)
+    }
 
     /// Sends `messages` when `txn` commits; the number of their last entry.
     ///

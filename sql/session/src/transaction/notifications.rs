@@ -165,6 +165,11 @@ async fn prepare_announcement(session: &mut Session) -> SqlResult<Announced> {
         return Ok(Announced { listening, last: None });
     }
     session.txn.refuse_provisional()?;
+    // Without writes, a later listener cannot tell whether this has committed yet.
+    let has_writes = session.txn.kv.as_ref().is_some_and(|kv| kv.summary().has_writes);
+    if !has_writes && !session.server.listeners.may_exist().await? {
+        return Ok(Announced { listening, last: None });
+    }
     let kv = session.txn.writing_transaction(&session.server, &session.core).await?;
     let from = Sender { database, pid: session.core.pid };
     let patience = session.effective.lock_timeout;
