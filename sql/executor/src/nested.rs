@@ -32,7 +32,10 @@ pub trait CachedPlan: Any + Send + Sync {
 }
 
 /// A `SELECT` of one expression that reads no table and calls no routine. A loop keeps it, and so spares the lookup of its plan.
-pub struct SimpleExpression(pub Arc<dyn Any + Send + Sync>);
+pub struct SimpleExpression {
+    pub plan: Arc<dyn Any + Send + Sync>,
+    pub ty: ColumnType,
+}
 
 /// The whole result of a nested statement.
 #[derive(Default)]
@@ -88,12 +91,12 @@ pub trait Nested: Send {
     /// `None`: use [`execute`](Self::execute).
     fn as_simple(&self, plan: &NestedPlan) -> Option<SimpleExpression>;
 
-    /// Its value and type. `None` if its plan is out of date.
+    /// `None` if its plan is out of date.
     fn try_evaluate(
         &mut self,
         expression: &SimpleExpression,
         values: &[Datum],
-    ) -> Option<SqlResult<(Datum, ColumnType)>>;
+    ) -> Option<SqlResult<Datum>>;
 
     /// If the plan only appends one element to the array in `variable`, and `try_evaluate` would serve it: the value of that element.
     fn try_evaluate_appended(

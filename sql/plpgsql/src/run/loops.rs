@@ -12,17 +12,19 @@ use std::sync::Arc;
 enum Iteration<'a> {
     Forever,
     While(&'a Sql),
-    Integers {
-        variable: VariableId,
-        next: i64,
-        last: i64,
-        step: i64,
-    },
+    Integers(Counter),
     /// The rows are in reverse order.
     Rows(&'a Targets, Executed),
     /// Reads the last of the frame's loop cursors.
     Cursor(&'a Targets),
     Array(&'a Targets, Slices),
+}
+
+struct Counter {
+    variable: VariableId,
+    next: i64,
+    last: i64,
+    step: i64,
 }
 
 /// The elements of an array, or its slices of some dimensions.
@@ -87,7 +89,14 @@ impl<'a> Frame<'a> {
     ) -> SqlResult<Flow> {
         self.kept_expressions.resize_with(self.program.plans.0.len(), || None);
         let (mut has_run, mut flow) = (false, Flow::Next);
-        while matches!(flow, Flow::Next) && self.advance(&mut iteration, has_run).await? {
+        while matches!(flow, Flow::Next) {
+            let goes_on = match &mut iteration {
+                Iteration::Integers(counter) => self.count(counter),
+                iteration => self.advance(iteration, has_run).await?,
+            };
+            if !goes_on {
+                break;
+            }
             has_run = true;
             flow = match self.run_statements(&repeated.body).await? {
                 Flow::Continue(level) if level == repeated.level => Flow::Next,
@@ -106,12 +115,7 @@ impl<'a> Frame<'a> {
         let (targets, row, columns) = match iteration {
             Iteration::Forever => return Ok(true),
             Iteration::While(condition) => return self.is_true(condition).await,
-            Iteration::Integers { variable, next, last, step } => {
-                let is_within = if *step > 0 { next <= last } else { next >= last };
-                self.values.set_scalar(*variable, *next as i32);
-                *next += *step;
-                return Ok(is_within);
-            }
+            Iteration::Integers(counter) => return Ok(self.count(counter)),
             Iteration::Array(targets, slices) => {
                 let Some(value) = slices.next() else { return Ok(false) };
                 self.assign_spread(targets, value, &slices.ty).await?;
@@ -137,6 +141,13 @@ impl<'a> Frame<'a> {
         Ok(has_row)
     }
 
+    fn count(&mut self, Counter { variable, next, last, step }: &mut Counter) -> bool {
+        let is_within = if *step > 0 { next <= last } else { next >= last };
+        self.values.set_scalar(*variable, *next as i32);
+        *next += *step;
+        is_within
+    }
+
     async fn integers(&mut self, range: &IntegerRange) -> SqlResult<Iteration<'a>> {
         let next = self.bound(&range.from, "lower bound").await?;
         let last = self.bound(&range.to, "upper bound").await?;
@@ -151,7 +162,7 @@ impl<'a> Frame<'a> {
             ));
         }
         let step = if range.is_reverse { -step } else { step };
-        Ok(Iteration::Integers { variable: range.variable, next, last, step })
+        Ok(Iteration::Integers(Counter { variable: range.variable, next, last, step }))
     }
 
     async fn bound(&mut self, sql: &Sql, what: &str) -> SqlResult<i64> {

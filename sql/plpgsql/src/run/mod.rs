@@ -85,6 +85,14 @@ enum Outcome<'a> {
     Branch(&'a [Statement]),
 }
 
+enum Tried<'a> {
+    Done(Outcome<'a>),
+    /// It needs a future. So many conditions of an IF have been found not to hold.
+    Pending {
+        tested: usize,
+    },
+}
+
 impl<'a> Frame<'a> {
     pub fn new(
         program: &'a Program,
@@ -156,7 +164,11 @@ impl<'a> Frame<'a> {
             };
             statements = rest;
             self.enter(statement.line, statement.action.activity());
-            match self.statement(&statement.action).await? {
+            let outcome = match self.try_statement(&statement.action)? {
+                Tried::Done(outcome) => outcome,
+                Tried::Pending { tested } => self.statement(&statement.action, tested).await?,
+            };
+            match outcome {
                 Outcome::Flow(next) => flow = next,
                 Outcome::Branch(body) => {
                     after_branches.extend((!rest.is_empty()).then_some(rest));
@@ -168,15 +180,38 @@ impl<'a> Frame<'a> {
         Ok(flow)
     }
 
+    /// Runs IF and assignments without a future, as far as a loop has kept their expressions.
+    #[inline]
+    fn try_statement(&mut self, action: &'a Action) -> SqlResult<Tried<'a>> {
+        let (next, pending) = (Outcome::Flow(Flow::Next), Tried::Pending { tested: 0 });
+        Ok(match action {
+            Action::If(branches) => {
+                for (tested, (condition, body)) in branches.conditional.iter().enumerate() {
+                    match self.is_kept_true(condition).transpose()? {
+                        Some(true) => return Ok(Tried::Done(Outcome::Branch(body))),
+                        Some(false) => {}
+                        None => return Ok(Tried::Pending { tested }),
+                    }
+                }
+                Tried::Done(branches.otherwise.as_deref().map_or(next, Outcome::Branch))
+            }
+            Action::Assign { variable, path, value } if path.is_empty() => self
+                .assign_kept(*variable, value)
+                .transpose()?
+                .map_or(pending, |()| Tried::Done(next)),
+            _ => pending,
+        })
+    }
+
     /// The futures of slow or rare statements are boxed, which keeps that of a loop's body small.
-    async fn statement(&mut self, action: &'a Action) -> SqlResult<Outcome<'a>> {
+    async fn statement(&mut self, action: &'a Action, tested: usize) -> SqlResult<Outcome<'a>> {
         match action {
             Action::Block(block) => return Box::pin(self.block(block)).await.map(Outcome::Flow),
             Action::Loop(repeated) => {
                 return Deep::new(self.boxed_loop(repeated)).await.map(Outcome::Flow);
             }
             Action::If(branches) => {
-                if let Some(body) = self.choose(branches).await? {
+                if let Some(body) = self.choose(branches, tested).await? {
                     return Ok(Outcome::Branch(body));
                 }
             }
@@ -187,7 +222,7 @@ impl<'a> Frame<'a> {
                     self.assigned_types.insert(*variable, ty);
                 }
                 return self
-                    .choose(branches)
+                    .choose(branches, 0)
                     .await?
                     .map(Outcome::Branch)
                     .ok_or_else(case_not_found);
@@ -251,8 +286,13 @@ impl<'a> Frame<'a> {
         Ok(Outcome::Flow(Flow::Next))
     }
 
-    async fn choose(&mut self, branches: &'a Branches) -> SqlResult<Option<&'a [Statement]>> {
-        for (condition, body) in &branches.conditional {
+    /// The first `tested` conditions are known not to hold.
+    async fn choose(
+        &mut self,
+        branches: &'a Branches,
+        tested: usize,
+    ) -> SqlResult<Option<&'a [Statement]>> {
+        for (condition, body) in &branches.conditional[tested..] {
             if self.is_true(condition).await? {
                 return Ok(Some(body));
             }

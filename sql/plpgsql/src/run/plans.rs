@@ -7,32 +7,48 @@ use super::context::within;
 use super::{Frame, Typed};
 use crate::ast::{Sql, SqlKind, VariableId};
 use crate::program::PlanEntry;
-use datum::{Datum, RecordShape, SqlType};
-use executor::nested::{Executed, NestedPlan};
+use datum::{ColumnType, Datum, RecordShape, SqlType};
+use executor::nested::{Executed, NestedPlan, SimpleExpression};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
 use syntax::{VariableType, Variables};
 
 impl Frame<'_> {
     pub(super) async fn evaluate(&mut self, sql: &Sql) -> SqlResult<Typed> {
-        match self.evaluate_kept(sql) {
-            Some(value) => value,
+        let mut ty = None;
+        let note_type = |own: &ColumnType| ty.replace(own.clone()).is_none();
+        match self.evaluate_kept(sql, note_type).zip(ty) {
+            Some((value, ty)) => Ok((value?, ty)),
             None => self.evaluate_by_plan(sql).await,
         }
     }
 
+    /// Evaluates without a future, if a loop has kept the expression and `accepts` its type.
     #[inline]
-    fn evaluate_kept(&mut self, sql: &Sql) -> Option<SqlResult<Typed>> {
-        let kept =
-            self.kept_expressions.get(sql.id)?.as_ref().filter(|_| !self.has_altered_rows)?;
+    pub(super) fn evaluate_kept(
+        &mut self,
+        sql: &Sql,
+        accepts: impl FnOnce(&ColumnType) -> bool,
+    ) -> Option<SqlResult<Datum>> {
+        let kept = self.kept_expressions.get(sql.id)?.as_ref();
+        let kept = kept.filter(|kept| !self.has_altered_rows && accepts(&kept.ty))?;
         self.host.try_evaluate(kept, &self.values)
+    }
+
+    /// As [`is_true`](Self::is_true), for an expression that a loop has kept.
+    #[inline]
+    pub(super) fn is_kept_true(&mut self, sql: &Sql) -> Option<SqlResult<bool>> {
+        let value = self.evaluate_kept(sql, |own| matches!(own.ty, SqlType::Bool))?;
+        Some(value.map(|value| matches!(value, Datum::Bool(true))))
     }
 
     async fn evaluate_by_plan(&mut self, sql: &Sql) -> SqlResult<Typed> {
         let plan = self.plan(sql).await?;
         let simple = self.host.as_simple(&plan);
-        let Some(value) = simple.as_ref().and_then(|own| self.host.try_evaluate(own, &self.values))
-        else {
+        let evaluate = |own: &SimpleExpression| {
+            Some(self.host.try_evaluate(own, &self.values)?.map(|value| (value, own.ty.clone())))
+        };
+        let Some(value) = simple.as_ref().and_then(evaluate) else {
             return only_value(self.run_plan(sql, &plan, 2).await?);
         };
         // PostgreSQL computes constants while it plans, and then names the expression.
@@ -151,7 +167,7 @@ impl Frame<'_> {
 }
 
 /// A value's type for the binder, with the fields of an anonymous record.
-pub(super) fn described(value: &Datum, ty: datum::ColumnType) -> VariableType {
+pub(super) fn described(value: &Datum, ty: ColumnType) -> VariableType {
     match value {
         Datum::Record(row) if ty.ty == SqlType::Record => match &row.of {
             Some(_) => VariableType {

@@ -24,9 +24,8 @@ impl Frame<'_> {
         from: &ColumnType,
         to: &ColumnType,
     ) -> SqlResult<Datum> {
-        let fits = from.ty == to.ty && (to.typmod < 0 || to.typmod == from.typmod);
         match value {
-            _ if to.domain.is_none() && (fits || value.is_null()) => Ok(value),
+            _ if to.domain.is_none() && (fits(from, to) || value.is_null()) => Ok(value),
             Datum::Record(_) if to.ty == SqlType::Record => Ok(value),
             _ => self.host.convert(value, from, to).await,
         }
@@ -48,17 +47,33 @@ impl Frame<'_> {
             }
             _ => self.convert(value, from, to).await?,
         };
+        self.store(id, value)?;
+        if altered.is_some() {
+            self.note_definition(id);
+        }
+        Ok(())
+    }
+
+    /// Assigns without a future, if a loop has kept the expression and its value needs no conversion.
+    #[inline]
+    pub(super) fn assign_kept(&mut self, id: VariableId, sql: &Sql) -> Option<SqlResult<()>> {
+        let to = &self.program.variables[id].ty;
+        // Arrays may be appended to in place, and rows may have been altered.
+        let is_scalar = !matches!(to.ty, SqlType::Array(_) | SqlType::Defined(_) | SqlType::Record);
+        let fits = |from: &ColumnType| is_scalar && to.domain.is_none() && fits(from, to);
+        Some(self.evaluate_kept(sql, fits)?.and_then(|value| self.store(id, value)))
+    }
+
+    #[inline]
+    fn store(&mut self, id: VariableId, value: Datum) -> SqlResult<()> {
+        let variable = &self.program.variables[id];
         if variable.is_not_null && value.is_null() {
             let name = &variable.name;
             let message =
                 format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL");
             return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
         }
-        self.values.set(id, value)?;
-        if altered.is_some() {
-            self.note_definition(id);
-        }
-        Ok(())
+        self.values.set(id, value)
     }
 
     /// Gives a `record` variable the value of `sql`, and the collations of its fields.
@@ -214,6 +229,12 @@ impl Frame<'_> {
         ExtraCheck::named("strict_multi_assignment", self.host)
             .report(SqlError::new(sqlstate::DATATYPE_MISMATCH, message), self.host)
     }
+}
+
+/// Whether every value of `from` is one of `to`, apart from the constraints of a domain.
+#[inline]
+fn fits(from: &ColumnType, to: &ColumnType) -> bool {
+    from.ty == to.ty && (to.typmod < 0 || to.typmod == from.typmod)
 }
 
 /// The fields of a row with their types, followed by NULLs without end.

@@ -414,20 +414,21 @@ impl Nested for Body<'_> {
 
     fn as_simple(&self, plan: &NestedPlan) -> Option<SimpleExpression> {
         let current = self.if_current(plan)?;
-        matches!(current.expressions(), Some([_])).then(|| SimpleExpression(current))
+        let [expr] = current.expressions()? else { return None };
+        Some(SimpleExpression { ty: expr.ty().clone(), plan: current })
     }
 
     fn try_evaluate(
         &mut self,
         expression: &SimpleExpression,
         values: &[Datum],
-    ) -> Option<SqlResult<(Datum, ColumnType)>> {
-        let current = expression.0.downcast_ref::<Current>()?;
+    ) -> Option<SqlResult<Datum>> {
+        let current = expression.plan.downcast_ref::<Current>()?;
         if !self.is_current(current) || may_wait(&self.session, &current.plan) {
             return None;
         }
         let [expr] = current.expressions()? else { return None };
-        Some(self.value(expr, &[], values, false).map(|value| (value, expr.ty().clone())))
+        Some(self.value(expr, &[], values, false))
     }
 
     fn try_evaluate_appended(
