@@ -10,6 +10,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// One row, in the order of the statement's columns.
 pub type Row = Vec<Datum>;
 
+/// A row of NULLs. `vec!` would call `clone` for each.
+#[inline]
+pub fn null_row(width: usize) -> Row {
+    std::iter::repeat_with(|| Datum::Null).take(width).collect()
+}
+
 /// The default of `query_memory` on a machine with ample memory.
 pub const QUERY_BYTES_DEFAULT: usize = 1 << 30;
 

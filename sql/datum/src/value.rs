@@ -19,6 +19,8 @@ use crate::{
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Default)]
+// With a one-byte tag, each move copies the bytes after it in overlapping pieces, which stalls the processor.
+#[repr(u32)]
 pub enum Datum {
     #[default]
     Null,
@@ -38,8 +40,8 @@ pub enum Datum {
     Time(i64),
     /// Local microseconds since midnight, and the offset in seconds **east** of UTC.
     Timetz {
-        micros: i64,
         offset: i32,
+        micros: i64,
     },
     /// Microseconds since 1970-01-01 of no particular zone; MIN and MAX are the infinities.
     Timestamp(i64),

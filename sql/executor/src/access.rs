@@ -21,7 +21,7 @@ use expr::{EvalContext, Expr, Needs};
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
 use sql_base::Row;
-use sql_base::memory::{Kept, row_bytes};
+use sql_base::memory::{Kept, null_row, row_bytes};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -455,7 +455,7 @@ impl Cursor {
         let mut found = Vec::with_capacity(hits.left());
         while let Some(hit) = hits.take(&self.code)? {
             if self.passes(&hit)? {
-                let mut row = vec![Datum::Null; self.code.width()];
+                let mut row = null_row(self.code.width());
                 hit.decode(wanted, &mut row)?;
                 found.push(Found { key: hit.row_key()?, row, is_displaced: hit.is_displaced });
             }

@@ -25,6 +25,7 @@ use datum::{Datum, TypeContext, codec};
 use expr::{EvalContext, Expr};
 use parking_lot::RwLock;
 use plan::{Check, InsertSource, OltpPlan, Plan, WriteOp};
+use sql_base::memory::null_row;
 use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
@@ -131,7 +132,7 @@ impl TableCode {
     /// A row of full width in which only `wanted` ordinals are decoded, the others NULL.
     pub fn decode(&self, value: &[u8], wanted: &[usize]) -> SqlResult<Vec<Datum>> {
         let view = RowView::new(value)?;
-        let mut row = vec![Datum::Null; self.width()];
+        let mut row = null_row(self.width());
         for &ordinal in wanted {
             row[ordinal] = self.column(&view, ordinal)?;
         }

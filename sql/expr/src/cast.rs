@@ -175,6 +175,12 @@ impl BoundCast {
         if value.is_null() || self.method == Method::Relabel {
             return Ok(value);
         }
+        // Mixed integers are common in arithmetic, and need no guard.
+        if let (Datum::Int4(number), SqlType::Int4, SqlType::Int8) =
+            (&value, &self.from.ty, &self.to.ty)
+        {
+            return Ok(Datum::Int8(i64::from(*number)));
+        }
         ctx.guarded(weight_of(std::slice::from_ref(&value)), ALLOWANCE, || {
             self.converted(value, ctx)
         })

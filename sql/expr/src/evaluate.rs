@@ -24,7 +24,7 @@ impl Expr {
             }),
             Self::Param { index, .. } => ctx.param(*index),
             Self::Call { func, args, .. } => call(func, args, row, ctx),
-            Self::Cast { cast, arg, .. } => cast.apply(arg.eval(row, ctx)?, ctx),
+            Self::Cast { cast, arg, .. } => cast.apply(operand(arg, row, ctx)?, ctx),
             Self::And(terms) => and(terms, row, ctx),
             Self::Or(terms) => or(terms, row, ctx),
             Self::Not(arg) => Ok(not(arg.eval(row, ctx)?)),
@@ -158,12 +158,29 @@ impl Expr {
 fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
     match args {
         [] => func.call(&[], ctx),
-        [a] => call_with(func, &[a.eval(row, ctx)?], ctx),
-        [a, b] => call_with(func, &[a.eval(row, ctx)?, b.eval(row, ctx)?], ctx),
+        [a] => call_with(func, &[operand(a, row, ctx)?], ctx),
+        [a, b] => call_with(func, &[operand(a, row, ctx)?, operand(b, row, ctx)?], ctx),
         [a, b, c] => {
             call_with(func, &[a.eval(row, ctx)?, b.eval(row, ctx)?, c.eval(row, ctx)?], ctx)
         }
         args => func.call(&eval_all(args, row, ctx)?, ctx),
+    }
+}
+
+/// As [`Expr::eval`]. Most operands are leaves, for which that call would cost more than their value.
+#[inline(always)]
+fn operand(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
+    let leaf = match expr {
+        Expr::Const(value, _) => Some(value),
+        Expr::Column { index, .. } => row.get(*index),
+        Expr::Param { index, .. } => ctx.params.get(*index),
+        _ => None,
+    };
+    match leaf {
+        Some(Datum::Int4(value)) => Ok(Datum::Int4(*value)),
+        Some(Datum::Int8(value)) => Ok(Datum::Int8(*value)),
+        Some(value) => Ok(value.clone()),
+        None => expr.eval(row, ctx),
     }
 }
 

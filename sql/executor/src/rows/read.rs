@@ -17,7 +17,7 @@ use expr::work::STEP;
 use expr::{Expr, Needs};
 use plan::physical::{Division, Node, Read};
 use sql_base::Row;
-use sql_base::memory::batch_bytes_max;
+use sql_base::memory::{batch_bytes_max, null_row};
 use sql_error::{SqlError, SqlResult};
 use std::sync::{Arc, OnceLock};
 
@@ -72,7 +72,7 @@ impl Reader {
             columns: None,
             hits: Hits::default(),
             page_sizes: ReadSizes::default(),
-            scratch: vec![Datum::Null; plan.table.columns.len() + 1],
+            scratch: null_row(plan.table.columns.len() + 1),
         }
     }
 

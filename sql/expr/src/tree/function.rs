@@ -296,6 +296,7 @@ impl BoundFunction {
     }
 
     /// Evaluates a scalar function. The one entry for the row path and for DataFusion.
+    #[inline]
     pub fn call(&self, args: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
         let FunctionKind::Scalar(kernel) = self.def.0.kind else {
             return Err(SqlError::internal(format!("{} is not a scalar function", self.def.name)));
