@@ -58,10 +58,14 @@ impl Pruning {
                 part.map_columns(&|ordinal| self.start + ordinal);
             }
             let chosen = Level { table: &node.table, map, key, eval }.all(&self.conjuncts);
-            let is_chosen = |child: &&PartitionTree| {
-                chosen.as_ref().is_none_or(|own| own.contains(&child.table.oid))
+            let Some(chosen) = chosen else {
+                open.extend(node.children.iter().rev());
+                continue;
             };
-            open.extend(node.children.iter().rev().filter(is_chosen));
+            let mut positions =
+                Vec::from_iter(chosen.iter().filter_map(|oid| node.positions.get(oid)));
+            positions.sort_unstable();
+            open.extend(positions.into_iter().rev().map(|at| &node.children[*at]));
         }
         leaves
     }

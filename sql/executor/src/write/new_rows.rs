@@ -110,5 +110,6 @@ impl Query<'_> {
 
 /// Whether `rel` reads `table` or one of its partitions.
 fn reads(rel: &Rel, table: &TableDescriptor, ctx: &ExecContext) -> bool {
-    ctx.catalog.partition_tree(table.oid).iter().any(|own| rel.reads(own.oid))
+    rel.reads_any_table()
+        && ctx.catalog.partition_tree(table.oid).iter().any(|own| rel.reads(own.oid))
 }

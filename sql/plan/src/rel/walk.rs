@@ -185,6 +185,10 @@ impl Rel {
         })
     }
 
+    pub fn reads_any_table(&self) -> bool {
+        self.has(|node| matches!(node, RelNode::Scan { .. }))
+    }
+
     /// Whether rows are locked anywhere in it.
     pub fn locks_rows(&self) -> bool {
         self.has(|node| matches!(node, RelNode::LockRows { .. }))

@@ -419,6 +419,7 @@ pub(crate) fn versioned(
         sequence_calls: short_paths::sequence_calls(&planned.plan),
         recent: RecentPlan::of(&planned, catalog).filter(|_| is_plain),
         since: OnceLock::new(),
+        spans: OnceLock::new(),
         planned,
         made_for: PlanKey {
             catalog: version,

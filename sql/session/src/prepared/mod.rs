@@ -63,6 +63,8 @@ pub struct VersionedPlan {
     pub(crate) exclusive_tables: Box<[u32]>,
     /// Other tables that it reads.
     pub(crate) read_tables: Box<[u32]>,
+    /// [`read_spans`](Self::read_spans), of which a partitioned table has many.
+    pub(crate) spans: OnceLock<Box<[core_domain::Span]>>,
     /// It may call routines, triggers included.
     pub(crate) calls_routines: bool,
     /// If it is one read by key.
@@ -194,6 +196,7 @@ impl Prepared {
             sequence_calls: Box::default(),
             recent: None,
             since: OnceLock::new(),
+            spans: OnceLock::new(),
         }));
         let param_types = Vec::new();
         let (text, kind) = ("".into(), StatementKind::Other);

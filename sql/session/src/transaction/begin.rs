@@ -365,7 +365,7 @@ async fn take_snapshot(
             // Its id comes along with the snapshot: the tables were held without one.
             (true, _) => kv.begin_statement(StatementMode::Write).await,
             (false, Some(_)) => kv.begin_statement(StatementMode::Strong).await,
-            (false, None) => begin_read(session, &*kv, plan, &plan.read_spans()).await,
+            (false, None) => begin_read(session, &*kv, plan, plan.read_spans()).await,
         }
     };
     let snapshot = tokio::select! {
@@ -501,8 +501,10 @@ impl VersionedPlan {
     }
 
     /// Where the rows are that running it looks at.
-    fn read_spans(&self) -> Vec<Span> {
-        let tables = self.tables().filter_map(|oid| self.catalog.table(*oid));
-        tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect()
+    fn read_spans(&self) -> &[Span] {
+        self.spans.get_or_init(|| {
+            let tables = self.tables().filter_map(|oid| self.catalog.table(*oid));
+            tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect()
+        })
     }
 }
