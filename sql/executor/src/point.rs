@@ -3,10 +3,10 @@
 
 use crate::table_code::TableCode;
 use core_domain::Key;
+use core_domain::hash::HashSet;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundFunction, EvalContext, Expr, Volatility};
 use plan::access::spans::KeyValues;
-use std::collections::HashSet;
 
 /// Stable functions that read only the transaction's start time and the time zone.
 const CLOCK_FUNCTIONS: [&str; 5] =
@@ -97,7 +97,7 @@ fn needs_session(part: &Expr) -> bool {
 
 /// Whether the text of such a value may need the catalog.
 fn may_name_objects(ty: &ColumnType) -> bool {
-    let mut seen = HashSet::new();
+    let mut seen = HashSet::default();
     let mut open = vec![ty.ty.clone()];
     while let Some(ty) = open.pop() {
         let ty = ty.element_type().unwrap_or(ty);

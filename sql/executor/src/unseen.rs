@@ -4,6 +4,7 @@
 //! the newest versions see everything. Foreign keys and AFTER triggers wait until all its writes are done.
 
 use async_trait::async_trait;
+use core_domain::hash::HashSet;
 use core_domain::kv::insert_by_locks;
 use core_domain::prepared::Verdict;
 use core_domain::{
@@ -14,7 +15,6 @@ use core_domain::{
     TxnSettings, TxnSummary, Unlock, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// A transaction as one statement with writing WITH queries sees it.

@@ -13,8 +13,8 @@ use super::gate::GateState;
 use crate::propose::flight::Flight;
 use crate::record::Intents;
 use crate::request::ForeignIntent;
+use core_domain::hash::HashMap;
 use core_domain::{Key, Timestamp, TxnId};
-use std::collections::HashMap;
 use std::sync::Arc;
 use storage::mvcc::Version;
 

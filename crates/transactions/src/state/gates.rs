@@ -5,11 +5,11 @@ use super::closing_disk::ClosingDisk;
 use super::gate::Gate;
 use crate::group::Group;
 use crate::lock_table::LockTable;
+use core_domain::hash::HashMap;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{KvResult, LogSequenceNumber, RangeId, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use replication::RangeDescriptor;
-use std::collections::HashMap;
 use std::sync::Arc;
 use storage::Engine;
 

@@ -6,12 +6,12 @@ use crate::access::{Cursor, Found};
 use crate::execution::ExecContext;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::rows::{Externals, Lineage, externals_of};
+use core_domain::hash::HashSet;
 use core_domain::{Key, LockMode, LockedValue, ReadAt};
 use datum::{Datum, RangeSet, eq_as};
 use expr::Needs;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::SqlResult;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Rows whose `columns` equal `values`, a parent's.
@@ -34,7 +34,7 @@ impl<'a> Children<'a> {
         Self { by_overlap: true, ..self }
     }
 
-    /// As they are at one moment, or one that moves meanwhile might not be met.
+    /// As they are at one moment, or one that moves meanwhile might not be met. Only their `columns` are decoded.
     pub async fn find(&self, ctx: &ExecContext) -> SqlResult<Vec<Found>> {
         let (code, now) = (self.code, ctx.read_at_now().await?);
         if let Some(index) = self.temporal_index() {
@@ -44,9 +44,10 @@ impl<'a> Children<'a> {
             Some(cursor) => cursor,
             None => Cursor::by_key_prefix(code, &[], now)?,
         };
-        let all: Vec<usize> = (0..code.width()).collect();
         let mut found = Vec::new();
-        while let Some(page) = cursor.next_for(ctx, &all, usize::MAX, || self.needs()).await? {
+        while let Some(page) =
+            cursor.next_for(ctx, self.columns, usize::MAX, || self.needs()).await?
+        {
             ctx.check_cancel()?;
             for row in page.into_iter().filter(|found| self.have(&found.row, ctx)) {
                 self.kept.bytes(row.key.len() + row_bytes(&row.row))?;

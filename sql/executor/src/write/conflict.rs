@@ -11,6 +11,7 @@ use crate::projection::passes;
 use crate::row_subqueries::RowEvaluator;
 use catalog::rows::{Externals, Lineage, externals_of};
 use catalog::table::{IndexId, ROWS_INDEX};
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{
     Key, KvError, LockMode, LockedValue, ReadAt, SavepointKind, Unlock, Value, WaitPolicy,
 };
@@ -19,7 +20,6 @@ use plan::{ConflictAction, OnConflict, WritePlan};
 use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult};
-use std::collections::{HashMap, HashSet};
 
 /// How often others may come first before a place counts as taken.
 const RACES_MAX: usize = 20;
@@ -273,7 +273,7 @@ impl<'a> Ground<'a> {
             }
         }
         let mut claimed = self.claim(&free, wait).await?;
-        let (mut late, mut claims) = (Vec::new(), HashSet::new());
+        let (mut late, mut claims) = (Vec::new(), HashSet::default());
         for place in free {
             match self.in_the_way(place, &claimed)? {
                 Some(_) => late.push(place),

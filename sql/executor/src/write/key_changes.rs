@@ -11,10 +11,10 @@
 use super::CHUNK_ROWS;
 use super::referential::is_same;
 use crate::table_code::TableCode;
+use core_domain::hash::HashSet;
 use core_domain::{Key, LockMode};
 use datum::Datum;
 use expr::{EvalContext, Expr};
-use std::collections::HashSet;
 
 const MODE_CHANGES_MAX: usize = 16;
 
@@ -36,7 +36,12 @@ impl<'p> KeyChanges<'p> {
             set.iter().filter(|(ordinal, _)| keys.contains(ordinal)).collect();
         let can_try = !assignments.is_empty()
             && !assignments.iter().any(|(_, e)| e.is_volatile() || e.calls_routine());
-        can_try.then(|| Self { assignments, changed: HashSet::new(), mode_changes: 0, tried: 0 })
+        can_try.then(|| Self {
+            assignments,
+            changed: HashSet::default(),
+            mode_changes: 0,
+            tried: 0,
+        })
     }
 
     /// What [`try_on`](Self::try_on) looks at.

@@ -14,6 +14,7 @@ use crate::execution::QueryContext;
 use crate::partitions::locate;
 use crate::rows;
 use crate::table_code::{TableCode, row_key};
+use core_domain::hash::HashMap;
 use core_domain::{Key, LockMode, Unlock};
 use datum::Datum;
 use expr::Needs;
@@ -21,7 +22,6 @@ use plan::{MergeAction, MergeOp, SourceRows, WritePlan};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::{SqlError, SqlResult, sqlstate};
-use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) async fn execute<'a>(
@@ -36,7 +36,7 @@ pub(super) async fn execute<'a>(
         op,
         modifier,
         written,
-        matched: HashMap::new(),
+        matched: HashMap::default(),
         unmatched: Vec::new(),
         inserted: 0,
         mode: LockMode::NoKeyExclusive,

@@ -12,6 +12,7 @@ use crate::execution::ExecContext;
 use crate::pages::Pages;
 use crate::table_code::TableCode;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, ReadAt};
 use datum::Datum;
 use expr::Needs;
@@ -19,7 +20,7 @@ use parking_lot::Mutex;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::SqlResult;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Parents that are remembered: some ten megabytes.
@@ -219,7 +220,7 @@ impl NewForeignKey {
 
 impl MetParents {
     /// Remembers the keys of `wanted`, and removes those from it that were known.
-    fn keep_new<T>(&mut self, wanted: &mut std::collections::HashMap<Key, T>) -> SqlResult<()> {
+    fn keep_new<T>(&mut self, wanted: &mut HashMap<Key, T>) -> SqlResult<()> {
         wanted.retain(|key, _| !self.keys.contains(key));
         if self.keys.len() + wanted.len() > PARENTS_MET_MAX {
             *self = Self { has_forgotten: true, ..Self::default() };

@@ -12,10 +12,10 @@
 use super::CHUNK_ROWS;
 use super::writer::Writer;
 use catalog::keys::IndexEntry;
+use core_domain::hash::HashSet;
 use core_domain::{Key, Unlock};
 use sql_base::memory::Kept;
 use sql_error::SqlResult;
-use std::collections::HashSet;
 
 /// Index entries of rows that are written already.
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl Postponed {
             .await?;
         }
         for chunk in self.left.chunks(CHUNK_ROWS) {
-            let mut occupied = writer.claim_in_turn(&keys_of(chunk), &HashSet::new()).await?;
+            let mut occupied = writer.claim_in_turn(&keys_of(chunk), &HashSet::default()).await?;
             for IndexEntry { key, value, .. } in chunk {
                 if occupied.get(key).is_some() {
                     return Err(writer.duplicate(&[], key)?);

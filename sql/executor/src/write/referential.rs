@@ -25,6 +25,7 @@ use crate::table_code::TableCode;
 use catalog::table::ROWS_INDEX;
 use catalog::{ConstraintDescriptor, ForeignKey, TableDescriptor};
 use core_domain::Key;
+use core_domain::hash::{Entry, HashMap};
 use datum::{ColumnType, Datum, SqlType, eq_as};
 use expr::{BoundCast, CoercionContext};
 use futures::FutureExt;
@@ -33,8 +34,7 @@ use settings::Delegate;
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::{SqlError, SqlResult};
-use std::collections::hash_map::Entry;
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use syntax::schema::{ForeignKeyAction, ForeignKeyMatch};
 
@@ -414,7 +414,7 @@ pub(super) fn parents_wanted<'r>(
 ) -> SqlResult<HashMap<Key, (usize, &'r Row)>> {
     let (ctx, child) = (writer.ctx, &writer.code);
     let ordinals = child.table.ordinals(key.columns.iter().copied());
-    let mut wanted = HashMap::new();
+    let mut wanted = HashMap::default();
     for (at, row) in rows {
         if !needs_parent(child, constraint, key, &ordinals, row)
             .map_err(|error| writer.blame(at, error))?
@@ -483,7 +483,7 @@ pub(crate) fn parent_key(
     parent: &TableCode,
     row: &[Datum],
 ) -> SqlResult<Option<Key>> {
-    let mut by_column = HashMap::with_capacity(ordinals.len());
+    let mut by_column = HashMap::with_capacity_and_hasher(ordinals.len(), Default::default());
     for (ordinal, referenced) in ordinals.iter().zip(&key.referenced_columns) {
         let Some(to) = parent.table.column(*referenced) else {
             return Err(SqlError::internal("a foreign key points at a column that is not there"));

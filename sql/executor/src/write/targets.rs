@@ -25,6 +25,7 @@ use crate::rows;
 use crate::table_code::{TableCode, row_key};
 use catalog::TableDescriptor;
 use catalog::rows::{Externals, Lineage, externals_of};
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
 use datum::Datum;
 use expr::{Expr, Needs};
@@ -34,7 +35,6 @@ use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
 use sql_error::{SqlError, SqlResult};
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -176,12 +176,12 @@ pub(super) fn of_keys<'p>(
     Targets {
         found: keys.into_iter().map(|key| (key, Row::new())).collect::<Vec<_>>().into_iter(),
         scan: None,
-        partners: HashMap::new(),
+        partners: HashMap::default(),
         question: Question::Condition(None),
         pinned: false,
-        displacing: HashSet::new(),
+        displacing: HashSet::default(),
         may_move: moves_rows(plan),
-        moved_to: HashSet::new(),
+        moved_to: HashSet::default(),
         code: code.clone(),
         leaf: code.clone(),
         ctx: ctx.clone(),
@@ -345,7 +345,7 @@ impl Targets<'_> {
             None => rows::plan(rel, plans, &self.ctx)?,
         };
         let mut stream = rows::stream(&node, &self.ctx).await?;
-        let (mut found, mut seen, mut old) = (Vec::new(), HashSet::new(), HashSet::new());
+        let (mut found, mut seen, mut old) = (Vec::new(), HashSet::default(), HashSet::default());
         while let Some(rows) = stream.next(CHUNK_ROWS).await? {
             for mut row in rows {
                 let key = self.key_of(&row, key_width)?;
@@ -537,7 +537,7 @@ impl Targets<'_> {
             passed_over.extend(changed.iter().map(|target| target.key.clone()));
             let again = self.ask_again(changed).await?;
             let still: HashSet<&Key> = again.iter().map(|target| &target.key).collect();
-            passed_over.retain(|key| !still.contains(key));
+            passed_over.retain(move |key| !still.contains(key));
             targets.extend(again);
             let places: HashMap<&Key, usize> = keys.iter().zip(0..).collect();
             targets.sort_by_key(|target| places.get(&target.key).copied());
@@ -585,7 +585,7 @@ impl Targets<'_> {
         let keys: Vec<Key> = changed.iter().map(|target| target.key.clone()).collect();
         let seen = self.ctx.txn.multi_get(&keys, ReadAt::Snapshot).await?;
         let mut versions: HashMap<Key, (Version, Version, (Lineage, Externals))> =
-            HashMap::with_capacity(changed.len());
+            HashMap::with_capacity_and_hasher(changed.len(), Default::default());
         let mut answers = Vec::with_capacity(changed.len());
         for (Target { key, old: newest, lineage, externals, extra: answer, .. }, seen) in
             changed.into_iter().zip(seen)
@@ -682,7 +682,7 @@ pub(super) fn renew_xmin(row: &mut [Datum], xmin: Datum) -> SqlResult<()> {
 
 /// Parts in which each key comes once, since one row beside several is several to a join.
 fn in_rounds(answers: Vec<(Key, Row)>) -> Vec<Vec<(Key, Row)>> {
-    let mut seen: HashMap<Key, usize> = HashMap::new();
+    let mut seen: HashMap<Key, usize> = HashMap::default();
     let mut rounds: Vec<Vec<(Key, Row)>> = Vec::new();
     for (key, answer) in answers {
         let round = seen.entry(key.clone()).or_default();

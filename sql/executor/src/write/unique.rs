@@ -16,13 +16,13 @@ use super::row::Placed;
 use super::writer::Writer;
 use crate::displaced::{self, Displaced, OldRow};
 use crate::table_code::{IndexCode, TableCode};
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{
     IsolationLevel, Key, KvError, LockMode, LockedValue, ReadAt, Timestamp, TxnId, Unlock, Value,
     WaitPolicy,
 };
 use expr::Needs;
 use sql_error::{READ_WRITE_DEPENDENCIES, SqlError, SqlResult};
-use std::collections::{HashMap, HashSet};
 use std::slice::from_ref;
 
 /// Which keys hold something now, as far as this statement has locked or written them.
@@ -88,7 +88,7 @@ impl Writer<'_> {
     /// Claims where new rows go, as far as the first place that is taken.
     pub(super) async fn claim_places(&self, placed: &[&Placed]) -> SqlResult<Occupied> {
         let keys = exclusive_keys(&self.code, placed.iter().copied());
-        self.claim_in_turn(&keys, &HashSet::new()).await
+        self.claim_in_turn(&keys, &HashSet::default()).await
     }
 
     /// Claims `keys` in their order, as far as the first that another row has. `left`: those of them that the statement's

@@ -13,12 +13,12 @@ use crate::statistics::activity::Changes;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
 use catalog::rows::{Externals, Lineage, externals_of};
+use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, LockMode, PackedRows, ReadAt, SavepointKind, Value};
 use datum::Datum;
 use parking_lot::Mutex;
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult};
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// A larger row without a primary key goes through the write buffer, which enforces the limit on its size.
@@ -315,7 +315,7 @@ impl<'a> Writer<'a> {
         }
         // What each change removes and adds: (position of the index, its entries).
         let mut plans = Vec::with_capacity(changes.len());
-        let (mut to_lock, mut left, mut refreshed) = (Vec::new(), HashSet::new(), Vec::new());
+        let (mut to_lock, mut left, mut refreshed) = (Vec::new(), HashSet::default(), Vec::new());
         // Others may move the entry while this row is still laid over theirs.
         let leaves_all = self.ctx.is_provisional;
         for change in &*changes {
@@ -546,6 +546,7 @@ impl<'a> Writer<'a> {
             let old = old.filter(|_| !gone_keys.contains(&place.key));
             place.heritage = old.map(Lineage::of).transpose()?;
         }
+        drop(gone_keys);
         self.delete(&mut gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
         self.delete_unlogged(&changed, &mut Effects::default()).await?;

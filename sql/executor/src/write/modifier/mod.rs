@@ -25,13 +25,14 @@ use crate::table_code::{TableCode, TableParts};
 use catalog::rows::Externals;
 use catalog::{Oid, TableDescriptor};
 use core_domain::Key;
+use core_domain::hash::HashSet;
 use datum::Datum;
 use expr::Needs;
 use plan::{PolicyChecks, RowCheck, WritePlan};
 use sql_base::Row;
 use sql_base::memory::batch_bytes_max;
 use sql_error::SqlResult;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use syntax::schema::{TriggerEvent, TriggerTiming};
 
@@ -94,7 +95,7 @@ impl<'a> Modifier<'a> {
             is_row_by_row: false,
             read_at_mark: None,
             postponed: BTreeMap::new(),
-            moved_to: HashSet::new(),
+            moved_to: HashSet::default(),
         };
         if root.table.covers_others() {
             for table in ctx.catalog.table_tree(root.table.oid) {
