@@ -3,6 +3,7 @@
 import importlib
 from collections.abc import Callable
 
+import ageing
 import applications
 import backup
 import bulk
@@ -100,6 +101,7 @@ STANDARD: dict[str, Part] = {
 }
 ONLY_IF_NAMED: dict[str, Part] = {
     "everyday": on_new_servers(everyday.run),
+    "ageing": ageing.run,
     "events": on_new_servers(events.run),
     "tpch_cluster": tpch_cluster.run,
     "tpch_large": tpch_large.run,
