@@ -134,7 +134,7 @@ VALUES (item_id(:fresh), :fresh, :user, 'draft', 'item-' || :fresh, '{new}', :do
 BEGIN;
 SELECT 1 FROM users WHERE id = :user LIMIT 1;
 SAVEPOINT one;
-INSERT INTO comments (item_id, author_id, body, created) VALUES (:item, :user, 'text', now());
+INSERT INTO comments (item_id, author_id, body, created) VALUES (:item, :user, 'text', '2026-01-01');
 RELEASE SAVEPOINT one;
 COMMIT;
 
