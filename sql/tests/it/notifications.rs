@@ -62,7 +62,8 @@ async fn listeners_of_the_same_database_hear_on_every_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_that_missed_something_ends_instead_of_going_on() {
     let here = Database::new();
-    here.connect().await.expect(&[("notify a, '1'", "NOTIFY")]).await;
+    // Without a listener, only a transaction that writes leaves an entry.
+    here.connect().await.run("begin; create table t (); notify a, '1'; commit").await;
     // A second server on the same store, which hears only the events of this test.
     let deaf = Arc::new(LocalEvents::new(NodeId(2), Arc::new(SystemClock::default())));
     let config =
