@@ -200,8 +200,7 @@ impl IndexKeys {
         buf
     }
 
-    /// Room for the prefix, so many columns and `more` bytes. Integers fill it to the last byte: then it becomes a
-    /// [`Key`] without being moved.
+    /// Room for the prefix, so many columns and `more` bytes.
     fn buffer(&self, columns: usize, more: usize) -> Vec<u8> {
         let width = |column: &KeyColumn| match column.ty.ty {
             SqlType::Int2 => 3,
@@ -331,10 +330,7 @@ impl IndexKeys {
         } else {
             value
         };
-        let mut buf = Vec::with_capacity(TABLE_KEY_HEADER + suffix.len());
-        buf.extend_from_slice(self.rows.as_slice());
-        buf.extend_from_slice(suffix);
-        Ok(buf.into())
+        Ok(Key::concat([self.rows.as_slice(), suffix]))
     }
 
     /// The entry's columns, in index order. Exact only where [`memcmp::is_lossless`].

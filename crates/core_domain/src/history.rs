@@ -101,7 +101,7 @@ impl Versions {
             return None;
         }
         self.0.advance(HEADER_BYTES);
-        let key = Key(self.0.split_to(key_bytes));
+        let key = Key::from(self.0.split_to(key_bytes));
         Some(ExportedVersion {
             key,
             commit,

@@ -8,9 +8,12 @@
 //!
 //! The encodings of key columns live in `catalog`; this file fixes only what ranges are cut by.
 
+mod in_place;
+
 use crate::id::TableId;
-use bytes::{BufMut, Bytes, BytesMut};
-use serde::{Deserialize, Serialize};
+use bytes::Bytes;
+use in_place::KeyBytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 
 /// First byte of every system key.
@@ -30,35 +33,30 @@ pub const TABLE_KEY_HEADER: usize = 1 + 8 + 4;
 pub type Value = Bytes;
 
 /// A user key: memcomparable bytes. Cheap to clone.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-pub struct Key(pub Bytes);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key(KeyBytes);
 
 impl Key {
-    pub const MIN: Key = Key(Bytes::new());
+    pub const MIN: Key = Key(KeyBytes::EMPTY);
+
+    #[inline]
+    pub fn concat<const N: usize>(parts: [&[u8]; N]) -> Self {
+        Key(KeyBytes::concat(parts))
+    }
 
     /// A key of the system span: `/system/<path>`.
     pub fn system(path: &str) -> Self {
-        let mut buf = BytesMut::with_capacity(1 + path.len());
-        buf.put_u8(SYSTEM_PREFIX);
-        buf.put_slice(path.as_bytes());
-        Key(buf.freeze())
+        Self::concat([&[SYSTEM_PREFIX], path.as_bytes()])
     }
 
     /// The key prefix of one index of a table.
     pub fn index_prefix(table: TableId, index: u32) -> Self {
-        let mut buf = BytesMut::with_capacity(TABLE_KEY_HEADER);
-        buf.put_u8(TABLE_PREFIX);
-        buf.put_u64(table.to_u64());
-        buf.put_u32(index);
-        Key(buf.freeze())
+        Self::concat([&[TABLE_PREFIX], &table.to_u64().to_be_bytes(), &index.to_be_bytes()])
     }
 
     /// The key prefix of a whole table.
     pub fn table_prefix(table: TableId) -> Self {
-        let mut buf = BytesMut::with_capacity(9);
-        buf.put_u8(TABLE_PREFIX);
-        buf.put_u64(table.to_u64());
-        Key(buf.freeze())
+        Self::concat([&[TABLE_PREFIX], &table.to_u64().to_be_bytes()])
     }
 
     /// The first key of a table group: where a group's first range starts.
@@ -72,100 +70,115 @@ impl Key {
     /// /system/advisory/ <database, 4 bytes BE> <form, 1 byte> <number, 8 bytes BE>
     /// ```
     pub fn advisory(database: u32, form: u8, number: u64) -> Self {
-        let mut buf = BytesMut::with_capacity(ADVISORY.len() + 4 + 1 + 8);
-        buf.put_slice(ADVISORY);
-        buf.put_u32(database);
-        buf.put_u8(form);
-        buf.put_u64(number);
-        Key(buf.freeze())
+        Self::concat([ADVISORY, &database.to_be_bytes(), &[form], &number.to_be_bytes()])
     }
 
     /// Whether only the lock on this key counts, which therefore must not be lost unnoticed.
+    #[inline]
     pub fn is_advisory(&self) -> bool {
-        self.0.starts_with(ADVISORY)
+        self.as_slice().starts_with(ADVISORY)
     }
 
     /// The table that this key belongs to; `None` for system keys.
     pub fn table(&self) -> Option<TableId> {
-        let raw = self.0.get(1..9).filter(|_| self.0[0] == TABLE_PREFIX)?;
+        let raw = self.as_slice().get(1..9).filter(|_| self.as_slice()[0] == TABLE_PREFIX)?;
         Some(TableId::from_u64(u64::from_be_bytes(raw.try_into().ok()?)))
     }
 
     /// The index of its table that this key belongs to; `None` for system keys.
     pub fn index(&self) -> Option<u32> {
         self.table()?;
-        let raw = self.0.get(TABLE_KEY_HEADER - 4..TABLE_KEY_HEADER)?;
+        let raw = self.as_slice().get(TABLE_KEY_HEADER - 4..TABLE_KEY_HEADER)?;
         Some(u32::from_be_bytes(raw.try_into().ok()?))
     }
 
+    #[inline]
     pub fn is_system(&self) -> bool {
-        self.0.first() == Some(&SYSTEM_PREFIX)
+        self.as_slice().first() == Some(&SYSTEM_PREFIX)
     }
 
     /// Whether whoever writes it changes the schema.
     pub fn is_catalog(&self) -> bool {
-        self.is_system() && self.0[1..].starts_with(CATALOG_PATH.as_bytes())
+        self.is_system() && self.as_slice()[1..].starts_with(CATALOG_PATH.as_bytes())
     }
 
     /// Whether a commit with this primary key advances the [schema epoch](crate::TimestampOracle::catalog_changed).
     pub fn advances_epoch(&self) -> bool {
-        self.is_catalog() || self.is_system() && self.0[1..].starts_with(EPOCH_PATH.as_bytes())
+        self.is_catalog()
+            || self.is_system() && self.as_slice()[1..].starts_with(EPOCH_PATH.as_bytes())
     }
 
     /// The smallest key greater than this one.
     pub fn next(&self) -> Key {
-        let mut buf = BytesMut::with_capacity(self.0.len() + 1);
-        buf.put_slice(&self.0);
-        buf.put_u8(0);
-        Key(buf.freeze())
+        Self::concat([self.as_slice(), &[0]])
     }
 
     /// The smallest key greater than every key that starts with this one; `None` if there is none.
     pub fn prefix_end(&self) -> Option<Key> {
-        let mut bytes = self.0.to_vec();
-        while let Some(last) = bytes.pop() {
-            if last < 0xff {
-                bytes.push(last + 1);
-                return Some(Key(bytes.into()));
-            }
-        }
-        None
+        let bytes = self.as_slice();
+        let last = bytes.iter().rposition(|byte| *byte < 0xff)?;
+        Some(Self::concat([&bytes[..last], &[bytes[last] + 1]]))
     }
 
+    #[inline]
     pub fn as_slice(&self) -> &[u8] {
-        &self.0
+        self.0.as_slice()
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.as_slice().len()
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.as_slice().is_empty()
     }
 }
 
 impl From<Vec<u8>> for Key {
+    #[inline]
     fn from(bytes: Vec<u8>) -> Self {
-        Key(bytes.into())
+        Key(KeyBytes::of(bytes))
     }
 }
 
 impl From<&[u8]> for Key {
+    #[inline]
     fn from(bytes: &[u8]) -> Self {
-        Key(Bytes::copy_from_slice(bytes))
+        Key::concat([bytes])
     }
 }
 
 impl From<Bytes> for Key {
+    #[inline]
     fn from(bytes: Bytes) -> Self {
-        Key(bytes)
+        Key(KeyBytes::of(bytes))
     }
 }
 
 impl AsRef<[u8]> for Key {
+    #[inline]
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self.as_slice()
+    }
+}
+
+impl Default for Key {
+    fn default() -> Self {
+        Self::MIN
+    }
+}
+
+impl Serialize for Key {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.as_slice())
+    }
+}
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Bytes::deserialize(deserializer).map(Self::from)
     }
 }
 
@@ -177,10 +190,12 @@ impl fmt::Debug for Key {
 
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.0.first(), self.table()) {
-            (Some(&SYSTEM_PREFIX), _) => write!(f, "/system/{}", self.0[1..].escape_ascii()),
-            (_, Some(table)) => write!(f, "/table/{table}/{}", self.0[9..].escape_ascii()),
-            _ => write!(f, "{}", self.0.escape_ascii()),
+        match (self.as_slice().first(), self.table()) {
+            (Some(&SYSTEM_PREFIX), _) => {
+                write!(f, "/system/{}", self.as_slice()[1..].escape_ascii())
+            }
+            (_, Some(table)) => write!(f, "/table/{table}/{}", self.as_slice()[9..].escape_ascii()),
+            _ => write!(f, "{}", self.as_slice().escape_ascii()),
         }
     }
 }
@@ -213,10 +228,12 @@ impl Span {
         Self { start: prefix, end }
     }
 
+    #[inline]
     pub fn contains(&self, key: &Key) -> bool {
-        self.contains_bytes(key.as_slice())
+        self.start <= *key && (self.end.is_empty() || *key < self.end)
     }
 
+    #[inline]
     pub fn contains_bytes(&self, key: &[u8]) -> bool {
         self.start.as_slice() <= key && (self.end.is_empty() || key < self.end.as_slice())
     }

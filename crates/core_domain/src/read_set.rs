@@ -16,7 +16,6 @@
 use crate::key::{Key, SYSTEM_PREFIX, Span, TABLE_KEY_HEADER};
 use crate::limits::Limit;
 use crate::time::Timestamp;
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -51,7 +50,7 @@ struct Extent {
 impl ReadSet {
     /// Notes that everything in `span` was read at `at`, what was not there included.
     pub fn note(&mut self, span: Span, at: Timestamp) {
-        let user_keys = Span::new(Key(Bytes::from_static(&[SYSTEM_PREFIX + 1])), Key::MIN);
+        let user_keys = Span::new(Key::concat([&[SYSTEM_PREFIX + 1]]), Key::MIN);
         let Some(span) = span.intersect(&user_keys).filter(|span| !span.is_empty()) else { return };
         self.latest = self.latest.max(at);
         let (mut start, mut extent) = (span.start, Extent { end: span.end, since: at });

@@ -340,7 +340,10 @@ mod tests {
         let options = ScanOptions { read_at, ..ScanOptions::default() };
         let page = txn.scan(&Span::all(), options).await.unwrap();
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        let rows = page.rows.iter().map(|(key, value)| format!("{}={}", text(&key.0), text(value)));
+        let rows = page
+            .rows
+            .iter()
+            .map(|(key, value)| format!("{}={}", text(key.as_slice()), text(value)));
         rows.collect::<Vec<_>>().join(" ")
     }
 

@@ -230,7 +230,7 @@ pub(super) fn relocate(
         buffer.put_u8(TABLE_PREFIX);
         buffer.put_u64(storage[&key.table().unwrap_or_default()].to_u64());
         buffer.put_slice(&key.as_slice()[TABLE_PREFIX_BYTES..]);
-        *key = Key(buffer.split().freeze());
+        *key = Key::from(buffer.split().freeze());
         if let Some(value) = value {
             buffer.put_slice(value);
             *value = buffer.split().freeze();

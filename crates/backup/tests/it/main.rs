@@ -85,7 +85,8 @@ impl Folder {
                 rows.extend(page?);
             }
         }
-        let texts = rows.into_iter().filter_map(|(key, value)| Some([key.0, value?].concat()));
+        let texts =
+            rows.into_iter().filter_map(|(key, value)| Some([key.as_slice(), &value?].concat()));
         Ok(String::from_utf8(texts.collect::<Vec<_>>().join(&b' ')).unwrap())
     }
 

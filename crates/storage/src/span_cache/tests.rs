@@ -91,7 +91,7 @@ impl Read<'_> {
             std::iter::from_fn(move || scan.next_row().unwrap())
         });
         rows.take(self.limit)
-            .map(|(key, row)| (key.0.to_vec(), row.value.unwrap().into()))
+            .map(|(key, row)| (key.as_slice().to_vec(), row.value.unwrap().into()))
             .collect()
     }
 }

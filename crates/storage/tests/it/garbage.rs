@@ -53,7 +53,7 @@ fn rows(engine: &dyn Engine, at: u64) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut scan = Scan::new(engine, &Span::all(), Timestamp(at), false);
     let mut out = Vec::new();
     while let Some((key, version)) = scan.next_row().unwrap() {
-        out.push((key.0.to_vec(), version.value.unwrap().to_vec()));
+        out.push((key.as_slice().to_vec(), version.value.unwrap().to_vec()));
     }
     out
 }
@@ -71,7 +71,7 @@ fn of_each_key_the_newest_version_at_or_below_the_threshold_stays() {
         let left: Vec<(Vec<u8>, u64)> = stored(engine, Cf::Data)
             .iter()
             .map(|key| keyspace::decode_version_key(key).unwrap())
-            .map(|(key, commit)| (key.0.to_vec(), commit.0))
+            .map(|(key, commit)| (key.as_slice().to_vec(), commit.0))
             .collect();
         let expected = [(b"a", 40), (b"a", 25), (b"c", 35)];
         assert_eq!(left, expected.map(|(key, commit)| (key.to_vec(), commit)));

@@ -87,7 +87,7 @@ async fn find_copies(
     let lost = || SqlError::internal("a rewritten table lacks a row of its original");
     if rewriting.key_rule == KeyRule::Recorded {
         let recorded = ctx.txn.multi_get(&keys, ctx.newest()).await?.into_iter();
-        keys = recorded.map(|key| key.map(Key).ok_or_else(lost)).collect::<SqlResult<_>>()?;
+        keys = recorded.map(|key| key.map(Key::from).ok_or_else(lost)).collect::<SqlResult<_>>()?;
     }
     let values = ctx.txn.multi_get(&keys, ctx.newest()).await?;
     let mut copies = keys.into_iter().zip(values).map(|(key, value)| Some((key, value?)));
