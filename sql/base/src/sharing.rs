@@ -43,7 +43,7 @@ pub fn shared_address(value: &Datum) -> Option<usize> {
         Datum::Multirange(set) => of(set),
         Datum::Figure(figure) => of(figure),
         Datum::Bytea(bytes) => of(bytes),
-        Datum::Jsonb(json) => of(json),
+        Datum::Jsonb(json) => json.shared_address(),
         Datum::Jsonpath(path) => of(path),
         Datum::Bits(bits) => of(bits),
         Datum::Hstore(map) => of(map),

@@ -96,7 +96,7 @@ pub fn encode(datum: &Datum, ty: &SqlType, out: &mut Vec<u8>) {
         Datum::Uuid(v) => out.extend_from_slice(v),
         Datum::Jsonb(v) => {
             let mut text = String::new();
-            json::format(v, &mut text);
+            v.format(&mut text);
             metering::reserve(text.len());
             out.push(1);
             out.extend_from_slice(text.as_bytes());
@@ -280,7 +280,7 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
             json::validate(text)?;
             Datum::Json(Arc::from(text))
         }
-        SqlType::Jsonb => Datum::Jsonb(Arc::new(json::parse(r.versioned_text(ty)?)?)),
+        SqlType::Jsonb => Datum::Jsonb(json::parse(r.versioned_text(ty)?)?.into()),
         SqlType::Jsonpath => JsonPath::parse(r.versioned_text(ty)?)?.into(),
         SqlType::Inet | SqlType::Cidr => {
             Inet::read(std::mem::take(&mut r.rest), *ty == SqlType::Cidr)?.into()

@@ -89,7 +89,13 @@ pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
             push_int(v.micros, out);
         }
         Datum::Uuid(v) => out.extend_from_slice(v),
-        Datum::Jsonb(v) => push_jsonb(v, out),
+        Datum::Jsonb(v) => match v.payload() {
+            Some(payload) => {
+                metering::reserve(payload.len());
+                out.extend_from_slice(payload);
+            }
+            None => push_jsonb(v, out),
+        },
         Datum::Jsonpath(v) => out.extend_from_slice(v.source().as_bytes()),
         Datum::Inet(v) => v.write(false, out),
         Datum::Macaddr(v) => out.extend_from_slice(v),
@@ -311,11 +317,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
             })
         }
         SqlType::Uuid => Datum::Uuid(input.try_into().map_err(|_| damaged())?),
-        SqlType::Jsonb => {
-            let mut rest = input;
-            let value = read_jsonb(&mut rest).ok_or_else(damaged)?;
-            Datum::Jsonb(Arc::new(value))
-        }
+        SqlType::Jsonb => Datum::Jsonb(crate::JsonbValue::read(input).ok_or_else(damaged)?),
         SqlType::Jsonpath => JsonPath::parse(text()?).map_err(|_| damaged())?.into(),
         SqlType::Inet | SqlType::Cidr => Inet::read(input, false).map_err(|_| damaged())?.into(),
         SqlType::Macaddr => Datum::Macaddr(input.try_into().map_err(|_| damaged())?),

@@ -94,7 +94,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
             json::validate(input)?;
             Datum::Json(Arc::from(input))
         }
-        SqlType::Jsonb => Datum::Jsonb(Arc::new(json::parse(input)?)),
+        SqlType::Jsonb => Datum::Jsonb(json::parse(input)?.into()),
         SqlType::Jsonpath => JsonPath::parse(input)?.into(),
         SqlType::Inet => Inet::parse(input)?.into(),
         SqlType::Cidr => Inet::parse_cidr(input)?.into(),
@@ -190,7 +190,7 @@ pub fn format(datum: &Datum, ty: &SqlType, ctx: &TypeContext, out: &mut String) 
         Datum::Timestamptz(v) => datetime::format_timestamptz(*v, ctx, out),
         Datum::Interval(v) => format_interval(*v, ctx, out),
         Datum::Uuid(v) => format_uuid(v, out),
-        Datum::Jsonb(v) => json::format(v, out),
+        Datum::Jsonb(v) => v.format(out),
         Datum::Jsonpath(v) => out.push_str(&v.to_string()),
         Datum::Inet(v) if *ty == SqlType::Cidr => out.push_str(&v.with_prefix_text()),
         Datum::Inet(v) => out.push_str(&v.to_string()),

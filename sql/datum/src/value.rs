@@ -13,7 +13,7 @@ use crate::external::External;
 use crate::types::defined::DefinedType;
 use crate::vector::Vector;
 use crate::{
-    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn, Numeric, SqlType,
+    BitString, Cube, Figure, Hstore, Inet, Interval, JsonPath, JsonbValue, Lsn, Numeric, SqlType,
     TsQuery, TsVector,
 };
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub enum Datum {
     Uuid([u8; 16]),
     /// Valid JSON, in the user's own spelling.
     Json(Arc<str>),
-    Jsonb(Arc<Jsonb>),
+    Jsonb(JsonbValue),
     Jsonpath(Arc<JsonPath>),
     /// inet and cidr.
     Inet(Inet),

@@ -438,7 +438,7 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
             value => read_text(value, from, to, ctx),
         },
         SqlType::Jsonb => match &value {
-            Datum::Json(text) => Ok(Datum::Jsonb(Arc::new(datum::json::parse(text)?))),
+            Datum::Json(text) => Ok(Datum::Jsonb(datum::json::parse(text)?.into())),
             value => read_text(value, from, to, ctx),
         },
         SqlType::Inet | SqlType::Cidr => match value {

@@ -159,6 +159,7 @@ fn weight(value: &Datum) -> usize {
         Datum::Numeric(_) => (value.size_bytes() - size_of::<Datum>()) * STEP,
         Datum::Array(array) => array.len() * STEP,
         Datum::Record(record) => record.fields.len() * STEP,
+        Datum::Jsonb(json) if let Some(payload) = json.payload() => payload.len(),
         Datum::Jsonb(json) => match &**json {
             Jsonb::Array(items) => items.len() * STEP,
             Jsonb::Object(object) => object.len() * STEP,

@@ -2,7 +2,7 @@
 //! and says so.
 
 use datum::{
-    ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, Jsonb, Lsn,
+    ArrayValue, BitString, Cube, Datum, Figure, Hstore, Inet, Interval, JsonPath, JsonbValue, Lsn,
     Multirange, Numeric, Range, RangeSet, SqlType, TsQuery, TsVector,
 };
 use expr::Result;
@@ -52,7 +52,7 @@ macro_rules! borrow {
 }
 
 borrow! {
-    bytes: [u8] = Bytea, numeric: Numeric = Numeric, jsonb: Arc<Jsonb> = Jsonb,
+    bytes: [u8] = Bytea, numeric: Numeric = Numeric, jsonb: JsonbValue = Jsonb,
     array: Arc<ArrayValue> = Array, bits: BitString = Bits, range: Range = Range,
     jsonpath: JsonPath = Jsonpath, hstore: Hstore = Hstore, tsvector: TsVector = Tsvector,
     tsquery: TsQuery = Tsquery, multirange: Multirange = Multirange, figure: Figure = Figure,

@@ -45,7 +45,7 @@ pub(crate) fn write_separated(
             check_bytes(out.len() + text.len())?;
             out.push_str(text);
         }
-        Datum::Jsonb(json) => datum::json::format(json, out),
+        Datum::Jsonb(json) => json.format(out),
         Datum::Hstore(map) => out.push_str(&hstore::to_json(map, false)?),
         Datum::Array(array) => {
             let element = ty.element_type().unwrap_or_else(|| array.element.clone());

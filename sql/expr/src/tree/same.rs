@@ -21,7 +21,7 @@ pub fn is_identical(a: &Datum, b: &Datum) -> bool {
             Arc::ptr_eq(a, b) || a == b
         }
         (Datum::Bytea(a), Datum::Bytea(b)) => Arc::ptr_eq(a, b) || a == b,
-        (Datum::Jsonb(a), Datum::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
+        (Datum::Jsonb(a), Datum::Jsonb(b)) if a.is_copy_of(b) => true,
         _ => a == b && bytes(a) == bytes(b),
     }
 }

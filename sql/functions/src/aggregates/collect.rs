@@ -8,7 +8,6 @@ use expr::registry::Registry;
 use expr::{Accumulator, EvalContext, EvalResult, Result, stack_arrays};
 use sql_error::SqlError;
 use std::collections::HashSet;
-use std::sync::Arc;
 
 pub(super) fn register(r: &mut Registry) {
     r.aggregate("array_agg(anynonarray) anyarray", |bound| {
@@ -219,7 +218,7 @@ impl Accumulator for JsonList {
             let items = values
                 .map(|value| json_build::to_jsonb(value, &self.ty.ty, ctx))
                 .collect::<Result<_>>()?;
-            return Ok(Datum::Jsonb(Arc::new(Jsonb::Array(items))));
+            return Ok(Datum::Jsonb(Jsonb::Array(items).into()));
         }
         let between = match &self.ty.ty {
             ty if ty.is_record() || ty.is_array() => ", \n ",
@@ -325,7 +324,7 @@ impl Accumulator for JsonMap {
                 .collect::<Result<_>>()?;
             // As in PostgreSQL, jsonb omits JSON's null too.
             entries.retain(|(_, value)| !(self.omits_nulls && matches!(value, Jsonb::Null)));
-            return Ok(Datum::Jsonb(Arc::new(Jsonb::object(entries))));
+            return Ok(Datum::Jsonb(Jsonb::object(entries).into()));
         }
         let mut out = String::from("{ ");
         for (index, (key, value)) in pairs.enumerate() {

@@ -29,10 +29,12 @@ pub(super) fn register(r: &mut Registry) {
     });
     r.operator("json #> text[] json", |args, _| Ok(json_path(args)?.map_or(Datum::Null, as_json)));
     r.operator("json #>> text[] text", |args, _| scalar_text(json_path(args)?));
-    r.operator("jsonb -> text jsonb", |args, _| Ok(wrap(member(jsonb(args, 0)?, text(args, 1)?))));
+    r.operator("jsonb -> text jsonb", |args, _| {
+        Ok(jsonb(args, 0)?.member(text(args, 1)?).map_or(Datum::Null, Datum::Jsonb))
+    });
     r.operator("jsonb -> int4 jsonb", |args, _| Ok(wrap(element(jsonb(args, 0)?, int4(args, 1)?))));
     r.operator("jsonb ->> text text", |args, _| {
-        Ok(as_text(member(jsonb(args, 0)?, text(args, 1)?)))
+        Ok(jsonb(args, 0)?.member_text(text(args, 1)?).map_or(Datum::Null, Datum::Text))
     });
     r.operator("jsonb ->> int4 text", |args, _| {
         Ok(as_text(element(jsonb(args, 0)?, int4(args, 1)?)))
@@ -135,7 +137,7 @@ pub(crate) fn path_of(args: &[Datum], index: usize) -> Result<Vec<Option<Arc<str
 
 pub(crate) fn own(value: Jsonb) -> Datum {
     metering::step();
-    Datum::Jsonb(Arc::new(value))
+    Datum::Jsonb(value.into())
 }
 
 fn wrap(found: Option<&Jsonb>) -> Datum {
@@ -152,13 +154,6 @@ pub(crate) fn as_text(found: Option<&Jsonb>) -> Datum {
             datum::json::format(other, &mut out);
             Datum::from(out)
         }
-    }
-}
-
-fn member<'a>(value: &'a Jsonb, key: &str) -> Option<&'a Jsonb> {
-    match value {
-        Jsonb::Object(object) => object.get(key),
-        _ => None,
     }
 }
 
