@@ -251,6 +251,19 @@ impl<'h> Hit<'h> {
         }
     }
 
+    /// The values of `ordinals`, side by side. `scratch` is a row for [`decode`](Self::decode).
+    #[inline]
+    pub fn pick(&self, ordinals: &[usize], scratch: &mut [Datum]) -> SqlResult<Row> {
+        if let Body::Row(view) = &self.body
+            && self.fetched.is_empty()
+            && ordinals.last() != Some(&self.code.width())
+        {
+            return self.code.columns(view, ordinals.iter().copied());
+        }
+        self.decode(ordinals, scratch)?;
+        Ok(ordinals.iter().map(|ordinal| std::mem::take(&mut scratch[*ordinal])).collect())
+    }
+
     /// Puts the columns `ordinals` into their places in `row`. The table's width, last, stands for the hidden row id.
     pub fn decode(&self, ordinals: &[usize], row: &mut [Datum]) -> SqlResult<()> {
         let ordinals = match ordinals {

@@ -21,7 +21,7 @@ use core_domain::hash::HashMap;
 use core_domain::{Key, Value};
 use datum::external::{External, Pointer};
 use datum::keywords::quote_identifier;
-use datum::{Datum, TypeContext, codec};
+use datum::{Datum, SqlType, TypeContext, codec};
 use expr::{EvalContext, Expr};
 use parking_lot::RwLock;
 use plan::{Check, InsertSource, OltpPlan, Plan, WriteOp};
@@ -141,7 +141,32 @@ impl TableCode {
 
     pub fn decode_all(&self, value: &[u8]) -> SqlResult<Vec<Datum>> {
         let view = RowView::new(value)?;
-        (0..self.width()).map(|ordinal| self.column(&view, ordinal)).collect()
+        self.columns(&view, 0..self.width())
+    }
+
+    /// The values of `ordinals`, side by side. Integers go straight to their places, which is much quicker than moving them there.
+    #[inline]
+    pub(crate) fn columns(
+        &self,
+        view: &RowView<'_>,
+        ordinals: impl ExactSizeIterator<Item = usize>,
+    ) -> SqlResult<Vec<Datum>> {
+        let mut row = Vec::with_capacity(ordinals.len());
+        for ordinal in ordinals {
+            let ty = &self.table.columns[ordinal].ty.ty;
+            let number = match (ty, view.slot(self.slot(ordinal))?) {
+                (SqlType::Int4 | SqlType::Int8, Slot::Payload(bytes)) => codec::read_int(bytes),
+                _ => None,
+            };
+            match (ty, number) {
+                (SqlType::Int8, Some(number)) => row.push(Datum::Int8(number)),
+                (_, Some(number)) if let Ok(small) = number.try_into() => {
+                    row.push(Datum::Int4(small))
+                }
+                _ => row.push(self.column(view, ordinal)?),
+            }
+        }
+        Ok(row)
     }
 
     pub fn view<'v>(&self, value: &'v [u8]) -> SqlResult<RowView<'v>> {

@@ -5,7 +5,7 @@
 use super::keys::{self, ENTRY_BYTES};
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
-use core_domain::hash::HashMap;
+use core_domain::hash::{self, HashMap};
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Needs};
@@ -79,13 +79,19 @@ impl Table {
 
     pub fn extend(&mut self, rows: Vec<Row>, eval: &EvalContext<'_>) -> SqlResult<()> {
         let mut bytes = 0;
+        self.entries.reserve(rows.len());
+        if !self.plan.on.is_empty() {
+            self.chains.reserve(rows.len());
+        }
         for row in rows {
             let at = self.entries.len();
             if self.compute_key(&row, self.is_left, eval)? {
-                match self.chains.get_mut(&self.key[..]) {
-                    Some((_, last)) => self.entries[std::mem::replace(last, at)].next = Some(at),
-                    None => {
-                        self.chains.insert(SmallVec::from_slice(&self.key), (at, at));
+                match self.chains.entry(SmallVec::from_slice(&self.key)) {
+                    hash::Entry::Occupied(mut chain) => {
+                        self.entries[std::mem::replace(&mut chain.get_mut().1, at)].next = Some(at);
+                    }
+                    hash::Entry::Vacant(chain) => {
+                        chain.insert((at, at));
                         bytes += ENTRY_BYTES + self.key.len();
                     }
                 }

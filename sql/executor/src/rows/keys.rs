@@ -17,9 +17,9 @@ pub(super) fn append(value: &Datum, ty: &SqlType, key: &mut Vec<u8>) -> SqlResul
     key.push(u8::from(!value.is_null()));
     match value {
         Datum::Null => {}
-        Datum::Int2(number) => key.extend(i64::from(*number).to_le_bytes()),
-        Datum::Int4(number) => key.extend(i64::from(*number).to_le_bytes()),
-        Datum::Int8(number) => key.extend(number.to_le_bytes()),
+        Datum::Int2(number) => key.extend_from_slice(&i64::from(*number).to_le_bytes()),
+        Datum::Int4(number) => key.extend_from_slice(&i64::from(*number).to_le_bytes()),
+        Datum::Int8(number) => key.extend_from_slice(&number.to_le_bytes()),
         Datum::Text(text) => {
             let text = if *ty == SqlType::Bpchar { text.trim_end_matches(' ') } else { text };
             key.extend(text.len().to_le_bytes());

@@ -251,10 +251,7 @@ impl Operator for Reader {
         }
         let (plan, mut rows) = (self.plan.clone(), Vec::new());
         let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
-            hit.decode(&plan.columns, row)?;
-            rows.push(
-                plan.columns.iter().map(|ordinal| std::mem::take(&mut row[*ordinal])).collect(),
-            );
+            rows.push(hit.pick(&plan.columns, row)?);
             Ok(())
         };
         let given = self.fill(context, wanted.min(FIRST_PAGE_ROWS_MAX), Use::Rows, sink).await?;

@@ -4,7 +4,7 @@
 
 use crate::table_code::{TableCode, with_bind_context};
 use binder::BindContext;
-use catalog::Catalog;
+use catalog::{Catalog, TableDescriptor};
 use expr::Expr;
 use parking_lot::Mutex;
 use plan::{PartitionConstraint, PartitionTree};
@@ -16,6 +16,7 @@ pub struct Bindings {
     tree: Cached<PartitionTree>,
     constraint: Cached<PartitionConstraint>,
     conditions: Cached<[Option<Expr>]>,
+    with_triggers: Cached<[Arc<TableDescriptor>]>,
 }
 
 type Cached<T> = Mutex<Option<(Weak<Catalog>, Arc<T>)>>;
@@ -34,6 +35,20 @@ impl TableCode {
         self.cached(&self.bindings.constraint, catalog, |context| {
             Ok(Arc::new(binder::partition_constraint(&self.table, context)?))
         })
+    }
+
+    /// Of the table and all that a statement on it covers.
+    pub(crate) fn tables_with_triggers(
+        &self,
+        catalog: &Arc<Catalog>,
+    ) -> Arc<[Arc<TableDescriptor>]> {
+        let mut cache = self.bindings.with_triggers.lock();
+        cache.take_if(|(of, _)| of.as_ptr() != Arc::as_ptr(catalog));
+        let (_, tables) = cache.get_or_insert_with(|| {
+            let all = catalog.table_tree(self.table.oid).into_iter();
+            (Arc::downgrade(catalog), all.filter(|own| !own.triggers.is_empty()).cloned().collect())
+        });
+        tables.clone()
     }
 
     /// WHEN of each trigger, over the old row followed by the new one.

@@ -98,7 +98,7 @@ impl<'a> Modifier<'a> {
             moved_to: HashSet::default(),
         };
         if root.table.covers_others() {
-            for table in ctx.catalog.table_tree(root.table.oid) {
+            for table in &*root.tables_with_triggers(&ctx.catalog) {
                 modifier.note_triggers(table);
             }
         } else {
