@@ -143,6 +143,10 @@ listed_enum! {
         LastCatchUpIsSkipped,
         /// A page of the span cache serves readers that still see rows whose deletions it has forgotten.
         CachedSpansForgetRows,
+        /// A range's only voter writes without its log although it has a learner (rule 13).
+        LearnersMissUnloggedWrites,
+        /// The write filter does not note status records, so a leader does not look for them (rule 4).
+        WriteFilterMissesRecords,
     }
 }
 

@@ -9,11 +9,19 @@
 //! memory, so an export from below the floor reads its whole span: after a restart, or after a flood of writes that could
 //! not be sealed in time. A key is listed before it is written.
 
+mod filter;
+
+pub use filter::RecentWrites;
+
 use crate::engine::{BatchOp, Cf};
 use crate::error::StorageResult;
 use crate::hidden::is_hidden;
-use crate::keyspace::{behind_versions, decode_key, has_suffix, span_bounds, version_timestamp};
+use crate::keyspace::{
+    behind_versions, decode_key, has_suffix, span_bounds, txn_timestamp, version_timestamp,
+};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Span, Timestamp};
+use filter::WriteFilter;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
@@ -34,6 +42,8 @@ pub struct ChangeIndex {
     pending: Mutex<Pending>,
     /// Oldest first. Locked before `pending`.
     generations: Mutex<Vec<Arc<Spans>>>,
+    /// Of the committed versions and the status records. Written under the lock of `pending`.
+    filter: WriteFilter,
 }
 
 #[derive(Default)]
@@ -44,6 +54,8 @@ struct Pending {
     /// Versions at or below it may have been forgotten.
     floor: Timestamp,
     newest: Timestamp,
+    /// Of the versions of large transactions, which the filter lacks.
+    newest_part: Timestamp,
 }
 
 /// Spans of encoded keys, both bounds included. In a generation they ascend and do not overlap.
@@ -84,10 +96,10 @@ impl ChangeIndex {
         self.pending.lock().newest
     }
 
-    /// Whether every stored version is known to lie below `at`.
-    pub fn are_all_below(&self, at: Timestamp) -> bool {
+    /// `None` until the index has been [started](Self::start).
+    pub fn recent_writes(&self) -> Option<RecentWrites<'_>> {
         let pending = self.pending.lock();
-        pending.opened_at.is_some_and(|opened_at| opened_at.max(pending.newest) < at)
+        Some(self.filter.reader(pending.opened_at?, pending.newest_part))
     }
 
     /// Where versions above `after` may be, of those written before this call that are not above `upto`. `None`: anywhere.
@@ -116,10 +128,20 @@ impl ChangeIndex {
                 _ => None,
             })
             .peekable();
-        if versions.peek().is_none() {
+        let mut records = ops
+            .iter()
+            .filter_map(|op| match op {
+                BatchOp::Put { cf: Cf::Txn, key, .. } if has_suffix(key) => Some(key),
+                _ => None,
+            })
+            .peekable();
+        if versions.peek().is_none() && records.peek().is_none() {
             return;
         }
         let mut pending = self.pending.lock();
+        if !is_planted(PlantedBug::WriteFilterMissesRecords) {
+            records.for_each(|key| self.filter.note(key, txn_timestamp(key)));
+        }
         while let Some((first, at, is_part)) = versions.next() {
             // A part of a large transaction is sorted and has one timestamp. It is listed as one span.
             let mut last = first;
@@ -128,13 +150,19 @@ impl ChangeIndex {
             {
                 last = next;
             }
+            match is_part {
+                true => pending.newest_part = pending.newest_part.max(at),
+                false => self.filter.note(first, at),
+            }
             pending.note(first, last, at);
         }
     }
 
     /// Versions at `at` are about to be written from the key `first` to `last`.
     pub(crate) fn note_span(&self, first: &[u8], last: &[u8], at: Timestamp) {
-        self.pending.lock().note(first, last, at);
+        let mut pending = self.pending.lock();
+        pending.newest_part = pending.newest_part.max(at);
+        pending.note(first, last, at);
     }
 
     /// Seals what is pending if it is much, and forgets the generations that lie below `threshold`.
@@ -235,7 +263,8 @@ type Listed<'a> = (&'a [u8], &'a [u8], Timestamp);
 impl Spans {
     /// Sorts `listed`, joins the spans that overlap, and then the closest neighbours until `count_max` are left.
     fn sorted(mut listed: Vec<Listed<'_>>, count_max: usize) -> Self {
-        listed.sort_unstable();
+        // This sort merges the runs that are in order, as the keys of a commit are.
+        listed.sort();
         listed.dedup_by(|next, kept| next.0 <= kept.1 && join(next, kept));
         if listed.len() > count_max {
             let mut closeness: Vec<usize> =
@@ -312,15 +341,30 @@ mod tests {
     }
 
     #[test]
-    fn versions_lie_below_only_what_is_above_the_start_and_every_write() {
+    fn a_key_is_unwritten_only_above_the_start_its_own_versions_and_every_part() {
         let index = ChangeIndex::default();
-        let are_below = |at| index.are_all_below(Timestamp(at));
-        assert!(!are_below(100));
+        let key = decode_key(&version_key(&1_u32.to_be_bytes(), Timestamp(1))).unwrap().0;
+        let is_unwritten =
+            |at| index.recent_writes().unwrap().is_unwritten_since(&key, Timestamp(at));
+        assert!(index.recent_writes().is_none());
         index.start(Timestamp(50));
-        assert_eq!([50, 51].map(are_below), [false, true]);
+        assert_eq!([49, 50].map(is_unwritten), [false, true]);
         write(&index, 1, 70);
-        write(&index, 2, 60);
-        assert_eq!([70, 71].map(are_below), [false, true]);
+        write(&index, 1, 60);
+        assert_eq!([69, 70].map(is_unwritten), [false, true]);
+        index.note_span(b"y", b"z", Timestamp(90));
+        assert_eq!([89, 90].map(is_unwritten), [false, true]);
+    }
+
+    #[test]
+    fn a_record_is_lacking_only_if_its_transaction_is_new_and_it_was_not_written() {
+        let (index, key) =
+            (ChangeIndex::default(), |txn| crate::keyspace::txn_key(b"a", TxnId(txn)));
+        let lacks = |txn| index.recent_writes().unwrap().lacks_record(&key(txn));
+        index.start(Timestamp(50));
+        assert_eq!([50, 51].map(lacks), [false, true]);
+        index.note(&[BatchOp::Put { cf: Cf::Txn, key: key(51).into(), value: Vec::new().into() }]);
+        assert_eq!([51, 52].map(lacks), [false, true]);
     }
 
     #[test]

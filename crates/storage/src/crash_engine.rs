@@ -55,6 +55,12 @@ struct State {
     crashed: bool,
 }
 
+impl State {
+    fn kept_in_crash(&self, seed: u64) -> usize {
+        mix(seed) as usize % (self.unsynced.len() + 1)
+    }
+}
+
 /// The crash-injecting engine.
 #[derive(Default)]
 pub struct CrashEngine {
@@ -75,12 +81,17 @@ impl CrashEngine {
     pub fn crash(&self, seed: u64) -> Self {
         let mut state = self.state.write();
         state.crashed = true;
-        let kept = mix(seed) as usize % (state.unsynced.len() + 1);
+        let kept = state.kept_in_crash(seed);
         let mut survivor = state.durable.clone();
         for batch in &state.unsynced[..kept] {
             survivor.apply(batch);
         }
         Self::holding(survivor)
+    }
+
+    /// How many of the unsynced batches a crash with `seed` would keep.
+    pub fn kept_in_crash(&self, seed: u64) -> usize {
+        self.state.read().kept_in_crash(seed)
     }
 
     /// A copy of what is synced now. This engine goes on.

@@ -55,7 +55,7 @@ mod span_reader;
 mod sync_mark;
 
 pub use cached_engine::{CachedEngine, ROW_CACHE_BYTES_DEFAULT};
-pub use change_index::{ChangeIndex, Changed};
+pub use change_index::{ChangeIndex, Changed, RecentWrites};
 pub use crash_engine::CrashEngine;
 pub use disk_gate::DiskGate;
 pub use engine::{

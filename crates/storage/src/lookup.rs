@@ -82,20 +82,24 @@ impl<'a> Ascending<'a> {
 pub struct Lookup<'a> {
     reader: &'a dyn EngineReader,
     cf: Cf,
+    is_many: bool,
+    /// Made for the first of many keys.
     cursor: Option<Ascending<'a>>,
 }
 
 impl<'a> Lookup<'a> {
     /// `count`: how many keys will be asked for, best in ascending order.
     pub fn new(reader: &'a dyn EngineReader, cf: Cf, count: usize) -> Self {
-        let cursor = is_many(count).then(|| Ascending::new(reader, cf));
-        Self { reader, cf, cursor }
+        Self { reader, cf, is_many: is_many(count), cursor: None }
     }
 
     /// # Errors
     /// Of the disk.
     pub fn get(&mut self, key: &[u8]) -> StorageResult<Option<Bytes>> {
-        let Some(cursor) = &mut self.cursor else { return self.reader.get(self.cf, key) };
+        if !self.is_many {
+            return self.reader.get(self.cf, key);
+        }
+        let cursor = self.cursor.get_or_insert_with(|| Ascending::new(self.reader, self.cf));
         let found = cursor.seek(key)?.filter(|(found, _)| *found == key);
         Ok(found.map(|(_, value)| Bytes::copy_from_slice(value)))
     }

@@ -27,7 +27,7 @@ use crate::error::{StorageError, StorageResult};
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
 use crate::keyspace::{SUFFIX, append_key, behind_versions, span_bounds, version_timestamp};
 use crate::lookup::{Ascending, is_gap, is_many};
-use crate::row_cache::{ABSENT, RowCache, Ticket};
+use crate::row_cache::{ABSENT, PREFETCHED_KEYS, RowCache, Ticket};
 use crate::span_cache::{ABSENT_KEY_COST, Fill};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId, Value};
@@ -158,7 +158,7 @@ pub struct PointReader<'a> {
     /// The last look at the engine passed over a version.
     passed: bool,
     cache_use: CacheUse,
-    /// Only a statement's single key brings neighbors into the cache. For each row of a query, that would cost too much.
+    /// A statement's single key brings neighbors into the cache. The rows of a query do so only in a popular index.
     fills_neighbours: bool,
     /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
     ticket: Option<Box<Ticket>>,
@@ -167,7 +167,7 @@ pub struct PointReader<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CacheUse {
     None,
-    /// Hits are used and nothing is added. The number counts the misses.
+    /// Hits are used and nothing is added. The number counts the misses in a row, and many of them end its use.
     Read(usize),
     Fill,
 }
@@ -193,7 +193,7 @@ impl<'a> PointReader<'a> {
             top: Timestamp::ZERO,
             there_since: None,
             passed: false,
-            cache_use: if is_many(count) { CacheUse::None } else { CacheUse::Fill },
+            cache_use: if is_many(count) { CacheUse::Read(0) } else { CacheUse::Fill },
             fills_neighbours: count == 1,
             ticket: None,
         }
@@ -204,9 +204,24 @@ impl<'a> PointReader<'a> {
         Self { cache_use: CacheUse::Fill, fills_neighbours: false, ..self }
     }
 
-    /// For any number of keys, most of which have just been read one by one and so are in the cache of rows.
-    pub fn for_reread(reader: &'a dyn EngineReader) -> Self {
-        Self { cache_use: CacheUse::Read(0), ..Self::new(reader, 1) }
+    /// Adds nothing to the caches. For keys that are about to be written.
+    pub fn without_fills(self) -> Self {
+        Self { cache_use: CacheUse::Read(0), ..self }
+    }
+
+    /// Call it before reading `keys[at]`, if all `keys` are read in turn. Their lookups then wait for memory together.
+    pub fn prefetch(&mut self, keys: &[Key], at: usize) {
+        let is_due = at.is_multiple_of(PREFETCHED_KEYS) && at + 1 < keys.len();
+        if is_due
+            && self.cache_use != CacheUse::None
+            && let Some(cache) = self.reader.row_cache()
+        {
+            cache.prefetch(keys[at..].iter().map(|key| {
+                self.target.clear();
+                append_key(&mut self.target, key.as_slice());
+                cache.place(&self.target)
+            }));
+        }
     }
 
     /// Asks `fates` about hidden versions; without, none is seen.
@@ -261,6 +276,7 @@ impl<'a> PointReader<'a> {
     /// Of the row named by `target`.
     fn at_through(&mut self, cache: &RowCache, at: Timestamp) -> StorageResult<Option<Version>> {
         if let Some((newest, there_since)) = cache.get(&self.target) {
+            self.count_lookup(true);
             self.top = newest.commit;
             if newest.commit > at {
                 return self.seek(at);
@@ -273,16 +289,13 @@ impl<'a> PointReader<'a> {
         }
         let spans = self.reader.span_cache();
         let mut listed = spans.and_then(|spans| spans.newest(&self.target));
+        self.count_lookup(matches!(listed, Some(Some(_))));
         let is_final = |found: &Version| found.commit <= at && self.cache_use != CacheUse::Fill;
         if let Some(newest) = listed.take_if(|newest| newest.as_ref().is_none_or(is_final)) {
             self.top = newest.as_ref().map_or(Timestamp::ZERO, |newest| newest.commit);
             return Ok(newest);
         }
-        if let CacheUse::Read(misses) = &mut self.cache_use {
-            *misses += 1;
-            if is_many(*misses) && matches!(self.cursor, PointCursor::One(_)) {
-                self.cursor = PointCursor::Many(None);
-            }
+        if self.cache_use != CacheUse::Fill {
             return self.seek(at);
         }
         let is_first = self.ticket.is_none() && matches!(self.cursor, PointCursor::One(None));
@@ -307,7 +320,13 @@ impl<'a> PointReader<'a> {
             if is_first || has_room {
                 cache.fill(ticket, &self.target, newest);
             }
-            if self.fills_neighbours && is_first && has_room && cache.is_warming(&self.target) {
+            let is_worthwhile =
+                (self.fills_neighbours && is_first) || cache.is_popular(&self.target);
+            if is_worthwhile
+                && has_room
+                && cache.is_warming(&self.target)
+                && cache.has(&self.target)
+            {
                 let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
                 cursor.seek(&behind_versions(&self.target));
                 fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
@@ -323,6 +342,17 @@ impl<'a> PointReader<'a> {
         match newest {
             Some(newest) if newest.commit > at => self.seek(at),
             newest => Ok(newest),
+        }
+    }
+
+    /// For many new or uncached keys, the cursor alone is quicker.
+    fn count_lookup(&mut self, is_hit: bool) {
+        if let CacheUse::Read(misses) = self.cache_use {
+            self.cache_use = match misses + 1 {
+                _ if is_hit => CacheUse::Read(0),
+                misses if is_many(misses) => CacheUse::None,
+                misses => CacheUse::Read(misses),
+            };
         }
     }
 
@@ -475,7 +505,7 @@ mod tests {
         let mut scan = Scan::new(engine, span, Timestamp(at), reverse);
         let mut out = Vec::new();
         while let Some((key, version)) = scan.next_row().unwrap() {
-            out.push((key.0.to_vec(), version.value.unwrap().to_vec()));
+            out.push((key.as_slice().to_vec(), version.value.unwrap().to_vec()));
         }
         let mut visited = Vec::new();
         let take = |key: &[u8], value: &[u8]| {

@@ -18,6 +18,7 @@
 //! the range. It is swept before one of that range's keys is used, when it needs room, and otherwise in the background.
 
 mod erased;
+mod table;
 
 use crate::engine::{BatchOp, Cf};
 use crate::keyspace::{index_prefix, version_timestamp};
@@ -26,16 +27,16 @@ use bytes::Bytes;
 use core_domain::hash::FastState;
 use core_domain::{Timestamp, TxnId};
 use erased::ErasedRanges;
-use hashbrown::HashTable;
 use parking_lot::{Mutex, MutexGuard};
 use std::hash::BuildHasher;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use table::{Row, Table};
 
 const SHARDS: usize = 256;
 /// Larger rows are left to the block cache.
 const VALUE_BYTES_MAX: usize = 2 << 10;
-/// What an entry takes besides its key and value, about: its place in a table that is two thirds
+/// What an entry takes besides its key and value, about: its header, its place in a table that is half
 /// full, and what the allocator rounds up.
 const ENTRY_BYTES: usize = 84;
 
@@ -46,6 +47,9 @@ pub(crate) const ABSENT: Version =
 /// From this many operations on, a batch closes every shard once instead of one for each row.
 const LARGE_BATCH_OPS: usize = 4 * SHARDS;
 
+/// So many lookups wait for memory at the same time.
+pub(crate) const PREFETCHED_KEYS: usize = 16;
+
 /// Deleted ranges that a shard notes between two sweeps.
 const ERASED_RANGES_MAX: usize = 64;
 
@@ -55,12 +59,15 @@ const WARMING_BYTES_MAX: usize = 256 << 20;
 /// Rows that one round of the background sweep looks at, about.
 const SWEPT_ROWS_MAX: usize = 200_000;
 
-/// The clock's hand takes one such class of rows at a time. A row's class is the low bits of its hash, so each is spread over
+/// The clock's hand takes one such class of rows at a time. A row's class is the high bits of its hash, so each is spread over
 /// the whole table. Evicting adjacent buckets would leave the others crowded, and their probe sequences long.
 const CLOCK_CLASSES: u32 = 16;
 
-/// Indexes share so many flags that tell whether a row of theirs has ever been cached.
-const INDEX_FLAGS: usize = 1 << 14;
+/// Indexes share so many counters of the rows that reads have cached.
+const INDEX_COUNTERS: usize = 1 << 14;
+
+/// An index is popular once reads have cached so many of its rows. A single query seldom makes it so.
+const POPULAR_FILLS: u16 = 4096;
 
 /// One write more that has begun, in a shard's state; above it are those that have ended.
 const BEGUN: u64 = 1;
@@ -71,15 +78,15 @@ pub struct RowCache {
     /// Per shard: how many writes are between their begin and their end, and how many have ended.
     /// Changed under the shard's lock.
     states: Box<[AtomicU64]>,
-    /// By the hash of an index's prefix. Set under the lock of the row's shard.
-    has_cached: Box<[AtomicBool]>,
+    /// By the hash of an index's prefix, up to about [`POPULAR_FILLS`]. Raised under the lock of the row's shard.
+    fills: Box<[AtomicU16]>,
     hasher: FastState,
     bytes_per_shard_max: usize,
 }
 
 #[derive(Default)]
 struct Shard {
-    rows: HashTable<Row>,
+    rows: Table,
     /// The rows in these are outdated.
     erased: ErasedRanges,
     bytes: usize,
@@ -90,19 +97,8 @@ struct Shard {
     has_overflowed: bool,
 }
 
-struct Row {
-    commit: Timestamp,
-    /// From then on the row was never deleted; at most `commit`.
-    there_since: Timestamp,
-    start: TxnId,
-    /// Key and value in one piece.
-    bytes: Box<[u8]>,
-    /// Kept, so that a table that grows reads no keys.
-    hash: u32,
-    key_bytes: u16,
-    is_deletion: bool,
-    used: bool,
-}
+/// A key's shard, and its hash there.
+pub(crate) type Place = (usize, u32);
 
 /// Permission to keep what is read from now on, by a cursor made after it.
 pub struct Ticket([u64; SHARDS]);
@@ -132,7 +128,7 @@ impl RowCache {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             states: (0..SHARDS).map(|_| AtomicU64::new(0)).collect(),
-            has_cached: (0..INDEX_FLAGS).map(|_| AtomicBool::new(false)).collect(),
+            fills: (0..INDEX_COUNTERS).map(|_| AtomicU16::new(0)).collect(),
             hasher: FastState::default(),
             bytes_per_shard_max: bytes_max / SHARDS,
         }
@@ -143,14 +139,23 @@ impl RowCache {
     pub fn get(&self, key: &[u8]) -> Option<(Version, Timestamp)> {
         let (at, hash) = self.place(key);
         let mut shard = self.lock_for(at, key);
-        let row = shard.rows.find_mut(hash, |row| row.key() == key)?;
+        let row = shard.rows.find(hash, key)?;
         // A needless store would take the cache line from the other cores.
         if !row.used {
             row.used = true;
         }
-        let found = (row.version(), row.there_since);
+        let found = (row.version(), row.there_since());
         shard.hits += 1;
         Some(found)
+    }
+
+    /// Begins to bring the entries of the first [`PREFETCHED_KEYS`] of `places` into the processor's cache.
+    pub(crate) fn prefetch(&self, places: impl Iterator<Item = Place>) {
+        let mut all = [(0, 0); PREFETCHED_KEYS];
+        let count = all.iter_mut().zip(places).map(|(own, place)| *own = place).count();
+        for step in [Table::prefetch_slot, Table::prefetch_row] {
+            all[..count].iter().for_each(|(at, hash)| step(&self.shards[*at].lock().rows, *hash));
+        }
     }
 
     /// To be asked for before the cursor is made whose answers are to be kept.
@@ -170,18 +175,31 @@ impl RowCache {
         !shard.has_overflowed && shard.bytes < WARMING_BYTES_MAX / SHARDS
     }
 
+    /// Whether a fill has kept this key's row. One that was too large, or has met a write, would fare no better with its neighbors.
+    pub(crate) fn has(&self, key: &[u8]) -> bool {
+        let (at, hash) = self.place(key);
+        self.shards[at].lock().rows.find(hash, key).is_some()
+    }
+
+    /// Whether so many rows of this key's index have been missed that the rest will probably be asked for too.
+    pub(crate) fn is_popular(&self, key: &[u8]) -> bool {
+        self.fills_of(key).is_some_and(|fills| fills.load(Ordering::Relaxed) >= POPULAR_FILLS)
+    }
+
     /// Keeps the newest version of a key, unless something was written since the ticket. Answers
     /// whether it was there already.
     pub fn fill(&self, ticket: &Ticket, key: &[u8], newest: &Version) -> bool {
         let (at, hash) = self.place(key);
         let mut shard = self.lock_for(at, key);
         let state = self.states[at].load(Ordering::Acquire);
-        if shard.rows.find(hash, |row| row.key() == key).is_some() {
+        if shard.rows.find(hash, key).is_some() {
             return true;
         }
         if state.is_multiple_of(ENDED) && state == ticket.0[at] {
-            if let Some(flag) = self.index_flag(key).filter(|flag| !flag.load(Ordering::Relaxed)) {
-                flag.store(true, Ordering::Relaxed);
+            if let Some(fills) = self.fills_of(key)
+                && fills.load(Ordering::Relaxed) < POPULAR_FILLS
+            {
+                fills.fetch_add(1, Ordering::Relaxed);
             }
             self.insert(&mut shard, hash, key, newest, newest.commit);
         }
@@ -195,13 +213,19 @@ impl RowCache {
             self.close_all(&ranges);
         }
         let mut replaced = Vec::with_capacity(ops.len());
-        for key in ops.iter().filter_map(BatchOp::row_key) {
-            let (at, hash) = self.place(key);
-            let mut shard = self.lock_for(at, key);
-            if !everywhere {
-                self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
+        for ops in ops.chunks(PREFETCHED_KEYS) {
+            let keys = ops.iter().filter_map(BatchOp::row_key);
+            if ops.len() > 2 {
+                self.prefetch(keys.clone().map(|key| self.place(key)));
             }
-            replaced.push(shard.remove(hash, key));
+            for key in keys {
+                let (at, hash) = self.place(key);
+                let mut shard = self.lock_for(at, key);
+                if !everywhere {
+                    self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
+                }
+                replaced.push(shard.remove(hash, key));
+            }
         }
         Writing { replaced, everywhere }
     }
@@ -214,8 +238,8 @@ impl RowCache {
         keys: impl Iterator<Item = Vec<u8>>,
     ) -> Writing {
         self.close_all(&[]);
-        let flag = self.index_flag(first).filter(|_| index_prefix(first) == index_prefix(last));
-        if flag.is_none_or(|flag| flag.load(Ordering::Relaxed)) {
+        let fills = self.fills_of(first).filter(|_| index_prefix(first) == index_prefix(last));
+        if fills.is_none_or(|fills| fills.load(Ordering::Relaxed) > 0) {
             for key in keys {
                 let (at, hash) = self.place(&key);
                 self.lock_for(at, &key).remove(hash, &key);
@@ -233,8 +257,8 @@ impl RowCache {
         }
     }
 
-    fn index_flag(&self, key: &[u8]) -> Option<&AtomicBool> {
-        Some(&self.has_cached[self.hasher.hash_one(index_prefix(key)?) as usize % INDEX_FLAGS])
+    fn fills_of(&self, key: &[u8]) -> Option<&AtomicU16> {
+        Some(&self.fills[self.hasher.hash_one(index_prefix(key)?) as usize % INDEX_COUNTERS])
     }
 
     /// The engine has taken the batch.
@@ -308,66 +332,34 @@ impl RowCache {
     }
 
     /// A key's shard, and its hash there. They share no bits, or the rows of a large shard would crowd into part of its table.
-    fn place(&self, key: &[u8]) -> (usize, u64) {
+    pub(crate) fn place(&self, key: &[u8]) -> Place {
         let hash = self.hasher.hash_one(key);
-        ((hash >> 32) as usize % SHARDS, spread(hash as u32))
+        ((hash >> 32) as usize % SHARDS, hash as u32)
     }
 
     /// What is not there yet.
     fn insert(
         &self,
         shard: &mut Shard,
-        hash: u64,
+        hash: u32,
         key: &[u8],
         version: &Version,
         there_since: Timestamp,
     ) {
-        let value = version.value.as_deref().unwrap_or_default();
-        let bytes = ENTRY_BYTES + key.len() + value.len();
-        let Ok(key_bytes) = u16::try_from(key.len()) else { return };
-        if value.len() > VALUE_BYTES_MAX {
+        if version.value.as_ref().is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
             return;
         }
-        while !shard.has_room(bytes, self.bytes_per_shard_max) && !shard.rows.is_empty() {
+        let Some(row) = Row::new(hash, key, version, there_since) else { return };
+        while !shard.has_room(memory(&row), self.bytes_per_shard_max) && shard.rows.len() > 0 {
             shard.advance_hand();
         }
-        shard.bytes += bytes;
-        let row = Row {
-            commit: version.commit,
-            there_since,
-            start: version.start,
-            bytes: [key, value].concat().into(),
-            hash: hash as u32,
-            key_bytes,
-            is_deletion: version.value.is_none(),
-            used: false,
-        };
-        shard.rows.insert_unique(hash, row, |row| spread(row.hash));
+        shard.bytes += memory(&row);
+        shard.rows.insert(row);
     }
 }
 
-/// The tables go by the lowest and the highest bits: both are the hash's.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
-}
-
-impl Row {
-    fn key(&self) -> &[u8] {
-        &self.bytes[..self.key_bytes as usize]
-    }
-
-    fn value(&self) -> Option<&[u8]> {
-        (!self.is_deletion).then(|| &self.bytes[self.key_bytes as usize..])
-    }
-
-    fn version(&self) -> Version {
-        let value = self.value().map(Bytes::copy_from_slice);
-        Version { commit: self.commit, start: self.start, value }
-    }
-
-    fn memory(&self) -> usize {
-        ENTRY_BYTES + self.bytes.len()
-    }
+fn memory(row: &Row) -> usize {
+    ENTRY_BYTES + row.payload_bytes()
 }
 
 /// The bounds of the version keys that an operation deletes.
@@ -400,26 +392,26 @@ impl Shard {
         let (erased, bytes) = (std::mem::take(&mut self.erased), &mut self.bytes);
         self.rows.retain(|row| {
             let stays = !erased.cover(row.key());
-            *bytes -= if stays { 0 } else { row.memory() };
+            *bytes -= if stays { 0 } else { memory(row) };
             stays
         });
         self.has_overflowed &= self.bytes > before / 2;
     }
 
-    fn remove(&mut self, hash: u64, key: &[u8]) -> Option<Replaced> {
-        let entry = self.rows.find_entry(hash, |row| row.key() == key).ok()?;
-        let (row, _) = entry.remove();
-        self.bytes -= row.memory();
-        let Row { commit, there_since, is_deletion, .. } = row;
-        Some(Replaced { commit, there_since, is_deletion })
+    fn remove(&mut self, hash: u32, key: &[u8]) -> Option<Replaced> {
+        let row = self.rows.remove(hash, key)?;
+        self.bytes -= memory(&row);
+        let (commit, there_since) = (row.commit(), row.there_since());
+        Some(Replaced { commit, there_since, is_deletion: row.is_deletion })
     }
 
     /// Evicts the rows of one class that were not used since the hand last passed.
     fn advance_hand(&mut self) {
         let (class, bytes) = (self.hand, &mut self.bytes);
         self.rows.retain(|row| {
-            let stays = row.hash % CLOCK_CLASSES != class || std::mem::take(&mut row.used);
-            *bytes -= if stays { 0 } else { row.memory() };
+            let stays =
+                row.hash / (u32::MAX / CLOCK_CLASSES + 1) != class || std::mem::take(&mut row.used);
+            *bytes -= if stays { 0 } else { memory(row) };
             stays
         });
         self.hand = (class + 1) % CLOCK_CLASSES;
@@ -646,6 +638,23 @@ mod tests {
             assert!(reader.newest(&key(first)).unwrap().is_some());
             assert!(is_cached(first).is_some() && is_cached(first + 1).is_none());
         }
+    }
+
+    #[test]
+    fn the_rows_of_a_query_bring_in_neighbours_once_many_of_their_index_were_missed() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = CachedEngine::open(dir.path());
+        let name = |row: u32| format!("the same long prefix {row:05}");
+        let key = |row| Key::from(name(row).as_bytes());
+        let mut batch = WriteBatch::new();
+        (0..10_000).for_each(|row| put(&mut batch, &name(row), 10, Some("x")));
+        engine.write(batch, false).unwrap();
+        let is_cached = |row| engine.row_cache().unwrap().get(&encode_key(key(row).as_ref()));
+        let mut reader = crate::mvcc::PointReader::new(&engine, 5000).cached();
+        for row in (0..10_000).step_by(2) {
+            assert!(reader.newest(&key(row)).unwrap().is_some());
+        }
+        assert!(is_cached(8001).is_none() && is_cached(9001).is_some());
     }
 
     #[test]

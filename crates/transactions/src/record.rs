@@ -24,7 +24,7 @@ use core_domain::{Key, KvError, LockMode, Timestamp, TxnId, TxnStatus, Value};
 use replication::EngineOp;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use storage::{Cf, EngineReader, Lookup, keyspace};
+use storage::{Cf, ChangeIndex, Engine, Lookup, RecentWrites, keyspace};
 
 const FORMAT: u8 = 1;
 /// Intents whose write names the other keys of its transaction.
@@ -65,28 +65,36 @@ pub(crate) fn outcome_op(key: &Key, txn: TxnId, outcome: Outcome) -> EngineOp {
 }
 
 /// Reads what is recorded about transactions beside keys.
-pub(crate) struct Outcomes<'a>(Lookup<'a>);
+pub(crate) struct Outcomes<'a> {
+    lookup: Lookup<'a>,
+    recent: Option<RecentWrites<'a>>,
+}
 
 impl<'a> Outcomes<'a> {
     /// `count`: how many keys will be asked for, best in ascending order.
-    pub fn new(reader: &'a dyn EngineReader, count: usize) -> Self {
-        Self(Lookup::new(reader, Cf::Txn, count))
+    pub fn new(engine: &'a dyn Engine, count: usize) -> Self {
+        let recent = engine.change_index().and_then(ChangeIndex::recent_writes);
+        Self { lookup: Lookup::new(engine, Cf::Txn, count), recent }
     }
 
     /// What is recorded about `txn` beside `key`.
     pub fn beside(&mut self, key: &Key, txn: TxnId) -> Result<Option<Outcome>, KvError> {
-        let stored = self.0.get(&keyspace::txn_key(key.as_ref(), txn))?;
+        let key = keyspace::txn_key(key.as_ref(), txn);
+        if self.recent.as_ref().is_some_and(|recent| recent.lacks_record(&key)) {
+            return Ok(None);
+        }
+        let stored = self.lookup.get(&key)?;
         stored.map(|stored| Outcome::decode(&stored)).transpose()
     }
 }
 
 /// What is recorded about `txn` beside `key`.
 pub(crate) fn outcome_beside(
-    reader: &dyn EngineReader,
+    engine: &dyn Engine,
     key: &Key,
     txn: TxnId,
 ) -> Result<Option<Outcome>, KvError> {
-    Outcomes::new(reader, 1).beside(key, txn)
+    Outcomes::new(engine, 1).beside(key, txn)
 }
 
 /// Everything prewritten on one key.

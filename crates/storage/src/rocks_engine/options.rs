@@ -63,7 +63,7 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
     // A point read searches one block of versions, and decompresses it if it is not cached.
     table.set_block_size(if cf == Cf::Data { 8 << 10 } else { 16 << 10 });
     table.set_format_version(5);
-    let mut family = Options::default();
+    let mut family = with_insert_hints(cf);
     match cf {
         Cf::Data | Cf::Txn => {
             // Versions of one key share a prefix: a miss costs no block read.
@@ -104,6 +104,17 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
     family.set_write_buffer_size(options.memtable_bytes_max / 4);
     family.set_block_based_table_factory(&table);
     family
+}
+
+/// The memtable remembers where each index was written last. A key near that place then needs no search from the top.
+fn with_insert_hints(cf: Cf) -> Options {
+    let mut family = Options::default();
+    if cf != Cf::Data {
+        return family;
+    }
+    let bytes = size_of::<keyspace::IndexPrefix>();
+    let hints = format!("memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
+    family.get_options_from_string(hints).expect("RocksDB has this option")
 }
 
 /// With dynamic sizes, recent writes are merged into the last levels, and each compaction rewrites the loaded rows around them.

@@ -29,6 +29,7 @@ use crate::state::intents;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, KvError, KvResult, LockMode, Timestamp, TxnId, WriteRef};
+use storage::ChangeIndex;
 use storage::mvcc::{PointReader, Version};
 
 /// The result of [`Committer::check_commit`].
@@ -150,24 +151,37 @@ impl Committer<'_> {
     ) -> Result<Timestamp, Obstacle> {
         let view = state.view(None);
         let reading = view.reading(Timestamp::MAX);
-        let mut reader = PointReader::for_reread(self.engine()).with(fates(&reading));
+        let mut reader = PointReader::new(self.engine(), writes.len() + locked.len());
+        reader = reader.without_fills().with(fates(&reading));
         let mut newest_of_all = Timestamp::ZERO;
         let seen = writes.iter().map(|w| (&w.key, w.seen, LockMode::Exclusive));
         let locked = locked.iter().map(|l| (&l.key, Some(l.seen), l.mode));
-        let is_above_all = state.hidden_upto < floor
-            && self.engine().change_index().is_some_and(|index| index.are_all_below(floor));
+        let mut recent = self.engine().change_index().and_then(ChangeIndex::recent_writes);
+        let mut is_unwritten = |key: &Key, since: Timestamp| {
+            state.hidden_upto <= since
+                && !concluded.covers(key)
+                && recent.as_mut().is_some_and(|recent| recent.is_unwritten_since(key, since))
+        };
         for (key, seen, mode) in seen.chain(locked) {
-            // A key without a lock, such as an index entry, is read only to place the commit above its versions.
-            let newest = match seen.is_none() && is_above_all {
-                true => {
-                    debug_assert!(
-                        reader.newest(key)?.is_none_or(|version| version.commit < floor),
-                        "rule 1: {txn} could commit at {floor}, below a version of {key}"
-                    );
-                    None
-                }
-                false => reader.newest(key)?,
+            let since = match seen {
+                // A key without a lock, such as an index entry, is read only to place the commit above its versions.
+                None => (floor > Timestamp::ZERO).then(|| floor.prev()),
+                // Whatever was written after the lock lies above the transaction's start (`lock/checks.rs`).
+                Some(_) => self.late_locks.is_none().then_some(Timestamp(txn.0)),
             };
+            if let Some(since) = since.filter(|since| is_unwritten(key, *since)) {
+                debug_assert!(
+                    is_planted(PlantedBug::ReadsRaiseNothing) || {
+                        let newest = reader.newest(key)?;
+                        let has_changed = |seen| self.has_changed(seen, mode, newest.as_ref());
+                        reader.top() <= since && !seen.is_some_and(has_changed)
+                    },
+                    "rule 3: {txn} overlooks a version of {key}, which it has seen at {seen:?}"
+                );
+                newest_of_all = newest_of_all.max(seen.unwrap_or_default());
+                continue;
+            }
+            let newest = reader.newest(key)?;
             newest_of_all = newest_of_all.max(reader.top());
             let met = reading.as_ref().and_then(hidden::Reading::take_met);
             match in_the_way(met, txn, mode) {

@@ -113,7 +113,8 @@ impl Reader<'_> {
                 let mut reader =
                     PointReader::new(self.engine(), keys.len()).cached().with(Some(&records));
                 let mut values = Vec::with_capacity(keys.len());
-                for key in keys {
+                for (position, key) in keys.iter().enumerate() {
+                    reader.prefetch(keys, position);
                     values.push(reader.at(key, *at)?.and_then(|version| version.value));
                 }
                 RangeResponse::Values(values)

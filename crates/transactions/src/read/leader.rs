@@ -84,7 +84,8 @@ impl Reader<'_> {
         let reading = view.reading(at);
         let mut reader = PointReader::new(self.engine(), keys.len()).cached().with(fates(&reading));
         let mut found = Vec::with_capacity(keys.len());
-        for key in keys {
+        for (position, key) in keys.iter().enumerate() {
+            reader.prefetch(keys, position);
             let version = reader.at(key, at)?;
             found.push(take(concluded.newer(key, at, version.as_ref()).or(version)));
         }
