@@ -18,6 +18,7 @@
 use crate::compute::ComputeBudget;
 use crate::queue::{Priority, Queue, Waiter};
 use crate::short_work::ShortWork;
+use crate::solitude::{Presence, Solitude};
 use crate::stalls::{STALL_MIN, Stalls};
 use crate::writes::WriteThrottle;
 use parking_lot::Mutex;
@@ -56,6 +57,7 @@ pub struct Controller {
     stalls: Mutex<Stalls>,
     compute: ComputeBudget,
     short_work: ShortWork,
+    solitude: Solitude,
     writes: WriteThrottle,
     wait_seconds: HistogramVec,
     /// Its children, by priority.
@@ -92,6 +94,7 @@ impl Default for Controller {
             stalls: Mutex::default(),
             compute: ComputeBudget::new((THREADS_PER_CORE_MAX * cores) as u32),
             short_work: ShortWork::new(Instant::now()),
+            solitude: Solitude::default(),
             writes: WriteThrottle::default(),
             waits: Priority::ALL
                 .map(|priority| wait_seconds.with_label_values(&[priority.label()])),
@@ -154,6 +157,12 @@ impl Controller {
     /// Counts processor time that a session has `used` early in a transaction.
     pub fn count_short_work(&self, used: Duration) {
         self.short_work.count(used);
+    }
+
+    /// A task of SQL is polled `now`. While the result lives, [`is_alone`](crate::is_alone) answers for that task.
+    pub fn enter(&self, task: u64, now: Instant, has_other_workers: bool) -> Presence {
+        let now = now.saturating_duration_since(self.base).as_nanos() as u64;
+        self.solitude.enter(task, now, has_other_workers)
     }
 
     /// How many readers of one scan may run now, if short transactions need some of the cores. At least one.

@@ -6,6 +6,7 @@
 //! meter.rs       makes a running task take a turn for each slice of processor time
 //! compute.rs     limits the threads that compute outside the runtime
 //! short_work.rs  measures the cores that short transactions need
+//! solitude.rs    tells whether one session has the node to itself
 //! writes.rs      slows writes while compactions are behind
 //! stalls.rs      the recent periods in which the runtime stood still
 //! wait_limit.rs  lets a session end a wait for a slow leader
@@ -19,6 +20,7 @@ mod controller;
 mod meter;
 mod queue;
 mod short_work;
+mod solitude;
 mod stalls;
 pub mod wait_limit;
 mod writes;
@@ -26,6 +28,7 @@ mod writes;
 pub use controller::{Controller, Turn};
 pub use meter::Meter;
 pub use queue::Priority;
+pub use solitude::{Presence, is_alone};
 pub use writes::WriteThrottle;
 
 use std::cell::Cell;

@@ -35,6 +35,8 @@ listed_enum! {
         TableClaimMissed,
         /// The oracle fails to give its window back before a leader transfer.
         WindowKept,
+        /// A commit waits for the disk on its own thread, as if its session had the node to itself.
+        SessionSeemsAlone,
     }
 }
 

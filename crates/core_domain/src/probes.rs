@@ -131,8 +131,12 @@ listed_enum! {
         SegmentFolded,
         /// The background task of the column cache built a segment again.
         SegmentRebuiltInBackground,
-/// A background transaction moved rows from the queue of a vector index into its tree.
-VectorQueueDrained,
+        /// A background transaction moved rows from the queue of a vector index into its tree.
+        VectorQueueDrained,
+        /// A range's only replica wrote without a log entry.
+        WriteSkippedLog,
+        /// A session synced its commit on its own thread.
+        SessionSynced,
     }
 }
 

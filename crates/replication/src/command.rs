@@ -203,7 +203,20 @@ impl Command {
         Ok(Self { range, generation, term, body })
     }
 
-    fn encoded_bytes_estimate(&self) -> usize {
+    /// Its effects, apart from the versions of a part.
+    pub fn into_ops(self) -> Vec<EngineOp> {
+        let (Body::Write { ops } | Body::Part { ops, .. }) = self.body else { return Vec::new() };
+        ops
+    }
+
+    /// A column family that it writes to, and that no command may write to.
+    pub(crate) fn unreplicated_family(&self) -> Option<Cf> {
+        let (Body::Write { ops } | Body::Part { ops, .. }) = &self.body else { return None };
+        ops.iter().map(|op| op.cf).find(|cf| !Cf::REPLICATED.contains(cf))
+    }
+
+    /// Exact for a write.
+    pub(crate) fn encoded_bytes_estimate(&self) -> usize {
         match &self.body {
             Body::Write { ops } => 30 + ops.iter().map(EngineOp::encoded_bytes).sum::<usize>(),
             Body::Split { .. }

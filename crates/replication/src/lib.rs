@@ -55,7 +55,9 @@ pub use machine::facts;
 pub use network::RAFT_SERVICE;
 pub use observer::{Deaf, Observer};
 pub use records::{NoRecords, RangeRecords};
-pub use replica::{Guest, Leadership, Others, Replica, Resting, Word, membership, transfer_time};
+pub use replica::{
+    AtOnce, Guest, Leadership, Others, Replica, Resting, Word, membership, transfer_time,
+};
 pub use store::checksum::RangeCheck;
 pub use store::probes::{ApplyBacklog, LogDelay};
 pub use store::repair::RepairStatus;

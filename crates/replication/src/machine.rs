@@ -7,6 +7,7 @@
 
 pub mod checksum;
 pub mod facts;
+mod garbage_notes;
 #[cfg(test)]
 mod golden;
 mod ingestion;
@@ -33,10 +34,9 @@ use checksum::Checksums;
 use core_domain::blocking::spawn_blocking;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
-use core_domain::{
-    Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span, Timestamp, TxnId,
-};
+use core_domain::{Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span};
 use futures::{Stream, StreamExt};
+use garbage_notes::GarbageNotes;
 use merge::MergeStep;
 use openraft::storage::{
     ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot,
@@ -95,8 +95,8 @@ pub struct MachineState {
     host: UnboundedSender<HostEvent>,
     state: RwLock<State>,
     /// Set when another machine takes over this range's state, or it is deleted: nothing more may
-    /// be written. Held while writing.
-    retired: Mutex<bool>,
+    /// be written. Held for reading during each write.
+    retired: RwLock<bool>,
     /// Changes when a snapshot replaces the data; zero while it does, and once retired.
     contents: AtomicU64,
     checksums: Checksums,
@@ -156,7 +156,7 @@ impl Machine {
             registry: around.registry.clone(),
             host: around.host,
             state: RwLock::new(state),
-            retired: Mutex::new(false),
+            retired: RwLock::new(false),
             contents: AtomicU64::new(CONTENTS.fetch_add(1, Ordering::Relaxed)),
             checksums: Checksums::default(),
             proposed: proposed::Proposed::default(),
@@ -197,9 +197,25 @@ impl Machine {
         }
     }
 
+    /// Writes effects that are in no log entry (`replica/unlogged.rs`), without a sync.
+    pub(crate) fn write_unlogged(&self, ops: Vec<EngineOp>) -> Result<()> {
+        let machine = &self.0;
+        let report = facts::UNLOGGED_WRITES.observer().map(|report| (report, ops.clone()));
+        let (mut batch, mut notes) = (WriteBatch::new(), GarbageNotes::default());
+        notes.add(&ops, machine.records);
+        batch.reserve(ops.len());
+        ops.into_iter().for_each(|op| op.stage(&mut batch));
+        machine.write(batch, false)?;
+        notes.tell(machine.engine.garbage());
+        if let Some((report, ops)) = report {
+            report(facts::UnloggedWrite { descriptor: self.descriptor(), ops });
+        }
+        Ok(())
+    }
+
     /// After this returns, nothing is written through this machine.
     pub fn retire(&self) {
-        let mut retired = self.0.retired.lock();
+        let mut retired = self.0.retired.write();
         *retired = true;
         self.0.contents.store(0, Ordering::SeqCst);
         self.0.checksums.stop();
@@ -282,11 +298,7 @@ struct Staged {
     answers: Vec<(ApplyResponder<TypeConfig>, Applied)>,
     /// Of a split, and who led the left half in which term.
     right: Option<(RangeDescriptor, u64, ReplicaId)>,
-    erased: Vec<Span>,
-    /// The first and last version of each entry that removes what a large transaction has rolled back.
-    removed: Vec<(Bytes, Bytes)>,
-    /// Large transactions, and when.
-    committed: Vec<(TxnId, Timestamp)>,
+    notes: GarbageNotes,
     /// Of the batch's last entry.
     checksum: Option<ChecksumRequest>,
     merge: Option<MergeStep>,
@@ -329,9 +341,7 @@ impl MachineState {
             membership_changed: false,
             answers: Vec::new(),
             right: None,
-            erased: Vec::new(),
-            removed: Vec::new(),
-            committed: Vec::new(),
+            notes: GarbageNotes::default(),
             checksum: None,
             merge: None,
         }
@@ -435,14 +445,14 @@ impl MachineState {
                 let marks = Marks { threshold, ..Marks::default() };
                 gc::raise(&*self.engine, marks).map_err(storage_error)?;
                 snapshot::erase_versions(&mut staged.batch, &span);
-                staged.erased.push(span);
+                staged.notes.erased.push(span);
             }
         }
         Ok(Applied::Ok)
     }
 
     fn stage_ops(&self, staged: &mut Staged, id: LogId, ops: Vec<EngineOp>) -> Result<()> {
-        staged.removed.extend(ingestion::removed_versions(&ops));
+        staged.notes.add(&ops, self.records);
         // And for the applied position.
         staged.batch.reserve(ops.len() + 1);
         for op in ops {
@@ -452,7 +462,6 @@ impl MachineState {
                     self.range, op.cf
                 )));
             }
-            staged.committed.extend(self.records.committed_by(&op));
             match op.cf {
                 Cf::Lock => drop(staged.intents.insert(op.key.clone(), op)),
                 _ => op.stage(&mut staged.batch),
@@ -496,10 +505,7 @@ impl MachineState {
             }
             None => self.write(staged.batch, false)?,
         }
-        let garbage = self.engine.garbage();
-        staged.erased.iter().for_each(|span| garbage.note_erased(span));
-        staged.removed.iter().for_each(|(first, last)| garbage.note_removed(first, last));
-        staged.committed.iter().for_each(|(txn, at)| garbage.note_committed(*txn, *at));
+        staged.notes.tell(self.engine.garbage());
         let descriptor = staged.state.descriptor.clone();
         if let Some(request) = staged.checksum {
             self.checksums.start(request, &self.engine, self.records, descriptor.span.clone());
@@ -570,7 +576,7 @@ impl MachineState {
     }
 
     fn write(&self, batch: WriteBatch, sync: bool) -> Result<()> {
-        let retired = self.retired.lock();
+        let retired = self.retired.read();
         if *retired {
             return Err(self.is_retired());
         }
@@ -597,7 +603,7 @@ impl MachineState {
         let before = self.state.read().descriptor.span.clone();
         {
             let mut slots = self.registry.lock();
-            let retired = self.retired.lock();
+            let retired = self.retired.write();
             if *retired {
                 return Err(self.is_retired());
             }

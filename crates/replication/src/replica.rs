@@ -7,6 +7,7 @@
 //! membership.rs  the steps that add and remove replicas
 //! split.rs       proposes a split, without the lease meanwhile
 //! merge.rs       the steps of a merge, at the node that leads both ranges
+//! unlogged.rs    writes without a log entry, while no other replica exists
 //! rest.rs        quiescence
 //! pacing.rs      keeps a load from running ahead of what followers have applied
 //! pause.rs       refuses entries while the disk has no room
@@ -26,8 +27,10 @@ mod size;
 mod split;
 pub(crate) mod standing;
 pub(crate) mod survey;
+mod unlogged;
 
 pub use rest::{Others, Resting, Word};
+pub use unlogged::AtOnce;
 
 use crate::command::{Applied, Body, COMMAND_BYTES_MAX, Command};
 use crate::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
@@ -58,7 +61,6 @@ use standing::Standing;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use storage::Cf;
 use tokio::sync::{Notify, watch};
 
 /// An overdue proposal waits no longer for a log that stands still: a paused follower answers heartbeats too.
@@ -118,8 +120,9 @@ pub struct Replica {
     pub(crate) changing: tokio::sync::Mutex<()>,
     /// One split, transfer or change of voters at a time. The first two do without the lease meanwhile.
     moving: tokio::sync::Mutex<()>,
-    /// Read by entries of other ranges' logs that write here, written by whatever they must not meet.
+    /// Read by writes that are not in this range's log, written by whatever they must not meet.
     guests: Arc<tokio::sync::RwLock<()>>,
+    unlogged_writes: AtomicU64,
     /// Until then, requests for votes are not heard (protocol.md, rule 9; openraft.md, "Reads").
     deaf_to_votes_until: RwLock<Option<tokio::time::Instant>>,
     stopping: AtomicBool,
@@ -283,10 +286,8 @@ impl Replica {
 
     /// Replicates a command; answers once it is applied here.
     pub async fn propose(&self, command: &Command) -> Result<Applied> {
-        if let Body::Write { ops } | Body::Part { ops, .. } = &command.body
-            && let Some(op) = ops.iter().find(|op| !Cf::REPLICATED.contains(&op.cf))
-        {
-            return Err(ReplicationError::Refused(format!("family {:?} is not replicated", op.cf)));
+        if let Some(cf) = command.unreplicated_family() {
+            return Err(ReplicationError::Refused(format!("family {cf:?} is not replicated")));
         }
         assert_eq!(command.range, self.range, "rule 8: a command for another range");
         let is_part = matches!(command.body, Body::Part { .. });
@@ -498,9 +499,14 @@ impl Replica {
         let guest = self.guests.clone().try_read_owned().ok()?;
         // In this order: a change that is not seen yet waits for this guest.
         let mirror = &self.mirror;
-        let is_settled = mirror.changes.load(Ordering::SeqCst) == 0
-            && mirror.is_alone.load(Ordering::Acquire)
-            && self.descriptor().replicas.len() == 1;
+        let is_unchanging = mirror.changes.load(Ordering::SeqCst) == 0;
+        let is_alone = match is_planted(PlantedBug::LearnersMissUnloggedWrites) {
+            true => mirror.sole_voter.load(Ordering::Acquire),
+            false => {
+                mirror.is_alone.load(Ordering::Acquire) && self.descriptor().replicas.len() == 1
+            }
+        };
+        let is_settled = is_unchanging && is_alone;
         let Leadership::Serving { term } = self.leadership() else { return None };
         // Else a split may still be on its way.
         let stays_alone = is_settled && mirror.leaseless_term.load(Ordering::Acquire) != term;
@@ -532,7 +538,7 @@ impl Replica {
     }
 }
 
-/// Held while an entry in another range's log writes to this range.
+/// Held during a write to this range that is in another range's log, or in none.
 pub type Guest = tokio::sync::OwnedRwLockReadGuard<()>;
 
 pub(crate) struct ChangeGuard<'a>(&'a Replica);
@@ -576,6 +582,7 @@ impl Replica {
             changing: tokio::sync::Mutex::new(()),
             moving: tokio::sync::Mutex::new(()),
             guests: Arc::default(),
+            unlogged_writes: AtomicU64::new(0),
             deaf_to_votes_until: RwLock::new(None),
             stopping: AtomicBool::new(false),
             has_diverged: AtomicBool::new(false),

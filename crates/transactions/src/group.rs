@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use core_domain::version::Feature;
 use core_domain::{LogSequenceNumber, RangeId, Timestamp};
 use replication::{
-    Applied, Command, Guest, Leadership, RangeDescriptor, Replica, ReplicaPlace, Result,
+    Applied, AtOnce, Command, Guest, Leadership, RangeDescriptor, Replica, ReplicaPlace, Result,
 };
 use std::ops::Range;
 use std::sync::Arc;
@@ -31,6 +31,14 @@ pub trait Group: Send + Sync + 'static {
     async fn confirm_leadership(&self) -> Result<()>;
     /// Answers once the command is applied here.
     async fn propose(&self, command: Command) -> Result<Applied>;
+    /// As `propose`, for a command whose keys are latched until the answer. It may be in the engine before it is durable (rule 13).
+    async fn write_latched(&self, command: Command) -> Result<Applied> {
+        self.propose(command).await
+    }
+    /// The same on this thread, which then waits for the disk.
+    fn try_write_latched(&self, command: Command) -> AtOnce {
+        AtOnce::Declined(command)
+    }
     /// One is about to be proposed, as in other ranges: the log may wait for all of them.
     fn announce_entry(&self) {}
     /// When the latest fsync of its log entries ran.
@@ -103,6 +111,14 @@ impl Group for Replica {
 
     async fn propose(&self, command: Command) -> Result<Applied> {
         Replica::propose(self, &command).await
+    }
+
+    async fn write_latched(&self, command: Command) -> Result<Applied> {
+        Replica::write_latched(self, command).await
+    }
+
+    fn try_write_latched(&self, command: Command) -> AtOnce {
+        Replica::try_write_latched(self, command)
     }
 
     fn announce_entry(&self) {

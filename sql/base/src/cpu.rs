@@ -22,6 +22,7 @@ use core_domain::blocking::suspendable;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::ready;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -75,12 +76,15 @@ pub async fn supervised<F: Future>(future: F) -> F::Output {
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return suspendable(future).await;
     }
-    let controller = admission::controller();
+    static TASKS: AtomicU64 = AtomicU64::new(1);
+    let (controller, task) = (admission::controller(), TASKS.fetch_add(1, Ordering::Relaxed));
+    let has_other_workers = Handle::current().metrics().num_workers() > 1;
     let (mut meter, mut short_work_left) = (Meter::new(controller), Duration::ZERO);
     poll_fn(|context| {
         let since = Instant::now();
         ready!(meter.poll_ready(since, context));
         let _polling = Polling(RUNNING.replace(Running::OnWorker { since }));
+        let _presence = controller.enter(task, since, has_other_workers);
         metering::begin_task();
         SHORT_WORK_LEFT.set(short_work_left);
         let polled = future.as_mut().poll(context);

@@ -35,7 +35,7 @@
 //! ever. The system range never rests, since everybody draws from it.
 
 use crate::node::LocalNode;
-use core_domain::{LogSequenceNumber, NodeId, RangeId, Timestamp};
+use core_domain::{NodeId, RangeId, Timestamp};
 use parking_lot::Mutex;
 use replication::{Leadership, Replica, Resting, SYSTEM_RANGE, Word};
 use serde::{Deserialize, Serialize};
@@ -143,8 +143,8 @@ impl Roster {
     }
 }
 
-/// Requests for a range and entries of its log, so far.
-type Activity = (u64, LogSequenceNumber);
+/// Requests for a range and writes of its replica, so far.
+type Activity = (u64, u64);
 
 /// Since when the ranges that could rest have done nothing.
 #[derive(Default)]
@@ -234,7 +234,7 @@ impl Quiescence {
         };
         let awake = groups.iter().filter(could_rest).map(|replica| {
             let range = replica.range();
-            (range, (evaluator.requests(range), replica.applied_index()))
+            (range, (evaluator.requests(range), replica.write_count()))
         });
         let idle = roster.idle.look(awake, Instant::now(), self.node.tuning.rest_after);
         if idle.is_empty() && roster.seen.as_ref() == Some(&seen) {
@@ -331,9 +331,9 @@ mod tests {
         let start = Instant::now();
         let mut idle = Idle::default();
         let mut look = |seconds, awake: &[(u64, (u64, u64))]| {
-            let awake = awake.iter().map(|&(range, (requests, applied))| {
-                (RangeId(range), (requests, LogSequenceNumber(applied)))
-            });
+            let awake = awake
+                .iter()
+                .map(|&(range, (requests, applied))| (RangeId(range), (requests, applied)));
             let after = Duration::from_secs(5);
             let found = idle.look(awake, start + Duration::from_secs(seconds), after);
             let mut found: Vec<u64> = found.into_iter().map(|range| range.0).collect();
@@ -349,7 +349,13 @@ mod tests {
 
     fn resting(range: u64, since: u64) -> Resting {
         let (range, since) = (RangeId(range), Timestamp(since));
-        Resting { range, leader: ReplicaId(1), term: 1, index: LogSequenceNumber(9), since }
+        Resting {
+            range,
+            leader: ReplicaId(1),
+            term: 1,
+            index: core_domain::LogSequenceNumber(9),
+            since,
+        }
     }
 
     const HERE: NodeId = NodeId(1);

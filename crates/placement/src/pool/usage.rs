@@ -78,7 +78,7 @@ impl NodePool {
                 |known| known.bytes,
             );
             let entries =
-                Rate::next(before.map(|before| before.entries), replica.applied_index().0, seconds);
+                Rate::next(before.map(|before| before.entries), replica.write_count(), seconds);
             // Most requests to the system range are for timestamps, which cost next to nothing.
             let is_counted = replica.leadership() != Leadership::Follower && range != SYSTEM_RANGE;
             let requests = is_counted.then(|| {

@@ -8,7 +8,7 @@ use core_domain::blocking::spawn_blocking;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::Tracker;
 use core_domain::version::Feature;
-use core_domain::{KvError, KvResult, LogSequenceNumber, RangeId, Timestamp, TxnId};
+use core_domain::{KvError, KvResult, RangeId, Timestamp, TxnId};
 use replication::Replica;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -22,8 +22,8 @@ const ORPHAN_ROUNDS_MIN: u32 = 4;
 /// What one round tells the next.
 #[derive(Default)]
 struct Findings {
-    /// Ranges without leftovers, as of this applied index.
-    clean: BTreeMap<RangeId, LogSequenceNumber>,
+    /// Ranges without leftovers, as of this count of writes.
+    clean: BTreeMap<RangeId, u64>,
     /// For how many rounds no node has run each open transaction.
     orphan_rounds: BTreeMap<TxnId, u32>,
 }
@@ -90,16 +90,16 @@ impl Round<'_> {
     }
 
     async fn leftovers(&mut self, replica: &Replica) -> KvResult<Leftovers> {
-        let (range, applied) = (replica.range(), replica.applied_index());
+        let (range, writes) = (replica.range(), replica.write_count());
         let mut leftovers = Leftovers::default();
-        if self.last.clean.get(&range) != Some(&applied) {
+        if self.last.clean.get(&range) != Some(&writes) {
             let (engine, descriptor) =
                 (self.resolver.sender.store.engine().clone(), replica.descriptor());
             let read = spawn_blocking(move || Leftovers::read(&*engine, &descriptor.span.start));
             leftovers = read.await.map_err(|error| KvError::Internal(error.to_string()))??;
         }
         if leftovers.is_empty() {
-            self.found.clean.insert(range, applied);
+            self.found.clean.insert(range, writes);
         }
         Ok(leftovers)
     }

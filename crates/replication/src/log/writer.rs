@@ -71,6 +71,11 @@ pub enum Request {
         upto: LogId,
         done: Done,
     },
+    /// As a barrier, for what the range has written to the engine without a log entry.
+    Unlogged {
+        log: Arc<GroupLog>,
+        done: Done,
+    },
     /// Answers when all before it are written and synced.
     Barrier {
         done: Done,
@@ -83,8 +88,12 @@ pub type Done = oneshot::Sender<io::Result<()>>;
 /// So long a round waits for appends that were announced: Raft may have refused them.
 const ANNOUNCED_WITHIN: Duration = Duration::from_millis(1);
 
+/// A caller may sync on its own thread while rounds take less.
+const QUICK_ROUND_MAX: Duration = Duration::from_millis(1);
+
 pub struct LogWriter {
     queue: Arc<Queue>,
+    worker: Worker,
     /// See [`LogWriter::unrest`].
     unrest: AtomicU64,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
@@ -109,6 +118,8 @@ struct Waiting {
     announced: usize,
     /// The thread has ended.
     closed: bool,
+    /// The thread has taken requests and not answered them, or a caller holds the [`Turn`].
+    is_busy: bool,
 }
 
 /// How long the disk takes.
@@ -118,6 +129,8 @@ struct Pace {
     began: Option<Instant>,
     /// Of the rounds that have ended since somebody asked.
     longest: Duration,
+    /// A moving average.
+    usual: Duration,
 }
 
 impl Pace {
@@ -126,7 +139,9 @@ impl Pace {
     }
 
     fn end(&mut self) {
-        self.longest = self.longest.max(self.present());
+        let took = self.present();
+        self.longest = self.longest.max(took);
+        self.usual = (self.usual * 7 + took) / 8;
         self.began = None;
     }
 }
@@ -138,15 +153,20 @@ impl Queue {
         if waiting.closed {
             return;
         }
-        let was_announced = waiting.announced > 0 && matches!(request, Request::Append { .. });
+        let is_write = matches!(request, Request::Append { .. } | Request::Unlogged { .. });
+        let was_announced = waiting.announced > 0 && is_write;
         waiting.announced -= usize::from(was_announced);
         waiting.requests.push(request);
         if waiting.requests.len() == 1 || (was_announced && waiting.announced == 0) {
-            match &self.task {
-                Some(task) => task.notify_one(),
-                None => {
-                    self.arrived.notify_one();
-                }
+            self.wake();
+        }
+    }
+
+    fn wake(&self) {
+        match &self.task {
+            Some(task) => task.notify_one(),
+            None => {
+                self.arrived.notify_one();
             }
         }
     }
@@ -154,7 +174,7 @@ impl Queue {
     /// And then, for `patience` at most, all that were announced.
     fn await_some(&self, patience: Duration) {
         let mut waiting = self.waiting.lock();
-        while waiting.requests.is_empty() {
+        while waiting.requests.is_empty() || waiting.is_busy {
             self.arrived.wait(&mut waiting);
         }
         self.arrived.wait_while_for(&mut waiting, |waiting| waiting.announced > 0, patience);
@@ -162,12 +182,18 @@ impl Queue {
     }
 
     fn take(&self) -> Vec<Request> {
-        std::mem::take(&mut self.waiting.lock().requests)
+        let mut waiting = self.waiting.lock();
+        waiting.is_busy = true;
+        std::mem::take(&mut waiting.requests)
     }
 
     fn close(&self) {
-        self.waiting.lock().closed = true;
-        drop(self.take());
+        let mut waiting = self.waiting.lock();
+        waiting.closed = true;
+        // The thread still runs if a caller's sync has failed.
+        let unanswered = std::mem::replace(&mut waiting.requests, vec![Request::Stop]);
+        drop(waiting);
+        drop(unanswered);
     }
 }
 
@@ -185,6 +211,7 @@ impl LogWriter {
         );
         let worker =
             Worker { queue: queue.clone(), engine, trace, sync_seconds: sync_seconds.clone() };
+        let own = worker.clone();
         let thread = match scheduler {
             Some(scheduler) => {
                 tokio::spawn(worker.run_as_task(scheduler));
@@ -195,7 +222,7 @@ impl LogWriter {
             }
         };
         let (unrest, thread) = (AtomicU64::new(0), Mutex::new(thread));
-        Ok(Arc::new(Self { queue, unrest, thread, sync_seconds, round_seconds }))
+        Ok(Arc::new(Self { queue, worker: own, unrest, thread, sync_seconds, round_seconds }))
     }
 
     pub fn submit(&self, request: Request) {
@@ -213,6 +240,15 @@ impl LogWriter {
         if is_idle {
             self.submit(request);
         }
+    }
+
+    /// The right to sync on the caller's thread, if the writer is idle and the disk has been quick.
+    pub fn try_turn(&self) -> Option<Turn<'_>> {
+        let is_quick = self.queue.pace.lock().usual < QUICK_ROUND_MAX;
+        let mut waiting = self.queue.waiting.lock();
+        let is_idle = !waiting.closed && !waiting.is_busy && waiting.requests.is_empty();
+        waiting.is_busy |= is_quick && is_idle;
+        (is_quick && is_idle).then(|| Turn(&self.worker))
     }
 
     /// Submits and waits for the disk.
@@ -265,6 +301,32 @@ impl Drop for LogWriter {
     }
 }
 
+/// While it lives, the writer's thread begins no round.
+pub struct Turn<'a>(&'a Worker);
+
+impl Turn<'_> {
+    /// Makes durable what the range of `log` has written without a log entry. False if the disk has failed.
+    pub fn sync(self, log: Arc<GroupLog>) -> bool {
+        let (worker, (done, _)) = (self.0, oneshot::channel());
+        let goes_on = worker.end_round(worker.write_round(vec![Request::Unlogged { log, done }]));
+        if !goes_on {
+            worker.queue.close();
+        }
+        goes_on
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let mut waiting = self.0.queue.waiting.lock();
+        waiting.is_busy = false;
+        if !waiting.requests.is_empty() {
+            self.0.queue.wake();
+        }
+    }
+}
+
+#[derive(Clone)]
 struct Worker {
     queue: Arc<Queue>,
     engine: Arc<dyn Engine>,
@@ -295,6 +357,7 @@ impl Worker {
             if !self.end_round(self.begin_round()) {
                 return self.queue.close();
             }
+            self.queue.waiting.lock().is_busy = false;
         }
     }
 
@@ -313,12 +376,16 @@ impl Worker {
             if !self.end_round(round) {
                 return self.queue.close();
             }
+            self.queue.waiting.lock().is_busy = false;
         }
     }
 
     /// Writes all that waits, as one batch.
     fn begin_round(&self) -> Round {
-        let mut requests = self.queue.take();
+        self.write_round(self.queue.take())
+    }
+
+    fn write_round(&self, mut requests: Vec<Request>) -> Round {
         let stop = requests.iter().position(|request| matches!(request, Request::Stop));
         if let Some(at) = stop {
             requests.truncate(at);
@@ -368,7 +435,7 @@ impl Worker {
         let ended = Instant::now();
         self.sync_seconds.observe((ended - began).as_secs_f64());
         for request in requests {
-            if let Request::Append { log, .. } = request {
+            if let Request::Append { log, .. } | Request::Unlogged { log, .. } = request {
                 *log.last_sync.lock() = Some(began..ended);
             }
         }
@@ -387,13 +454,17 @@ impl Worker {
             Request::Truncate { log, after, .. } => log.mark_truncated(*after),
             Request::Vote { .. }
             | Request::Purge { .. }
+            | Request::Unlogged { .. }
             | Request::Barrier { .. }
             | Request::Stop => {}
         }
     }
 
     fn acknowledge(&self, request: Request, is_synced: bool) {
-        if let Request::Append { log, .. } | Request::Vote { log, .. } = &request {
+        if let Request::Append { log, .. }
+        | Request::Vote { log, .. }
+        | Request::Unlogged { log, .. } = &request
+        {
             assert!(
                 is_synced || is_planted(PlantedBug::AcknowledgedUnsynced),
                 "rule 13: {} would acknowledge a write before its sync",
@@ -411,6 +482,7 @@ impl Worker {
             Request::Vote { done, .. }
             | Request::Truncate { done, .. }
             | Request::Purge { done, .. }
+            | Request::Unlogged { done, .. }
             | Request::Barrier { done } => {
                 // Whoever waited may have been cancelled; the disk did its part.
                 let _ = done.send(Ok(()));
@@ -449,7 +521,7 @@ impl Request {
                 let key = format::key(log.range(), format::Tag::Purged);
                 batch.put(Cf::Raft, key, format::seal(upto));
             }
-            Request::Barrier { .. } | Request::Stop => {}
+            Request::Unlogged { .. } | Request::Barrier { .. } | Request::Stop => {}
         }
     }
 }

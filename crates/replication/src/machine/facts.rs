@@ -1,14 +1,22 @@
-//! Reports each applied log entry to a [simulation](core_domain::facts).
+//! Reports each applied log entry, and each write without one, to a [simulation](core_domain::facts).
 
 use super::{MachineState, Staged};
-use crate::command::{Applied, Command};
+use crate::command::{Applied, Command, EngineOp};
 use crate::descriptor::RangeDescriptor;
 use crate::error::Result;
 use crate::raft_types::Entry;
 use core_domain::facts::Tap;
 use openraft::EntryPayload;
+use std::sync::Arc;
 
 pub static APPLIED_ENTRIES: Tap<fn(AppliedEntry<'_>)> = Tap::unobserved();
+pub static UNLOGGED_WRITES: Tap<fn(UnloggedWrite)> = Tap::unobserved();
+
+/// The engine's last batch. A crash may still lose it, and it is not reported again.
+pub struct UnloggedWrite {
+    pub descriptor: Arc<RangeDescriptor>,
+    pub ops: Vec<EngineOp>,
+}
 
 /// Every replica reports it, before a read can see its effects there, and perhaps again after a crash.
 pub struct AppliedEntry<'a> {

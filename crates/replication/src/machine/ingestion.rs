@@ -45,7 +45,7 @@ impl MachineState {
         CodeProbe::PartIngested.reach();
         let machine = self.clone();
         let ingesting = spawn_blocking(move || {
-            let retired = machine.retired.lock();
+            let retired = machine.retired.read();
             match *retired {
                 true => Err(machine.is_retired()),
                 false => machine.engine.ingest(&versions).map_err(storage_error),

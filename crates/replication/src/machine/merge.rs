@@ -114,7 +114,7 @@ impl MachineState {
             return self.write(batch, true);
         };
         let mut slots = self.registry.lock();
-        let retired = self.retired.lock();
+        let retired = self.retired.write();
         if *retired {
             return Err(self.is_retired());
         }

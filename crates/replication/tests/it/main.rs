@@ -5,3 +5,4 @@ mod durability;
 mod membership;
 mod rebuild;
 mod support;
+mod unlogged;

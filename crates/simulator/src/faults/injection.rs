@@ -69,6 +69,7 @@ impl Injection {
             FailPoint::SenderGivesUp => &[(200, 1), (700, 1)],
             FailPoint::TableClaimMissed => &[(500, 1), (1000, 1)],
             FailPoint::WindowKept => &[(1000, 1)],
+            FailPoint::SessionSeemsAlone => &[(300, 1), (900, 1)],
         };
         let (per_mille, delay_ms_max) = dice.pick(rates);
         Self { point, request: request.map(str::to_owned), per_mille, delay_ms_max }

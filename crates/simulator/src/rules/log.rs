@@ -75,7 +75,7 @@ impl Model {
     }
 
     /// An entry is atomic, so a decision in it is judged with all its versions, and its intents with all its decisions.
-    fn apply(&mut self, descriptor: &RangeDescriptor, ops: &[EngineOp]) -> Checked {
+    pub fn apply(&mut self, descriptor: &RangeDescriptor, ops: &[EngineOp]) -> Checked {
         let mut decisions = Vec::new();
         for op in ops {
             decisions.extend(match (op.cf, &op.value) {

@@ -27,8 +27,9 @@ mod timestamps;
 pub use contention::Contention;
 
 use crate::timeline;
-use crate::world::World;
+use crate::world::{DURABLE_WRITES, World};
 use model::{Checked, Model};
+use replication::facts::UnloggedWrite;
 use std::cell::RefCell;
 
 struct Watch {
@@ -49,6 +50,8 @@ pub fn watch(world: &'static World) {
     }
     WATCH.set(Some(Watch { world, first: Model::default(), second: None }));
     replication::facts::APPLIED_ENTRIES.observe(|entry| check(|model| model.on_applied(entry)));
+    replication::facts::UNLOGGED_WRITES.observe(hold_until_synced);
+    DURABLE_WRITES.observe(|write| check(|model| model.apply(&write.descriptor, &write.ops)));
     transactions::facts::REPLICA_FACTS.observe(|fact| check(|model| model.on_replica_fact(fact)));
     transactions::facts::ALLOCATIONS.observe(|last| {
         check(|model| {
@@ -58,6 +61,16 @@ pub fn watch(world: &'static World) {
     });
     query::facts::TXN_FACTS.observe(|id, fact| check(|model| model.on_txn_fact(id, fact)));
     query::facts::STATUSES.observe(|txn, status| check(|model| model.on_status(txn, status)));
+}
+
+/// The model has only durable writes, so an answer that shows another one breaks a rule.
+fn hold_until_synced(write: UnloggedWrite) {
+    let world = WATCH.with_borrow(|watch| watch.as_ref().map(|watch| watch.world));
+    let Some((world, machine)) = world.zip(timeline::running_machine()) else { return };
+    let machine = world.machine_by_index(machine);
+    if machine.process().is_some() {
+        machine.disk().note_unlogged(write);
+    }
 }
 
 /// These machines are about to found another cluster on empty disks.

@@ -12,9 +12,11 @@
 use crate::timeline;
 use bytes::Bytes;
 use core_domain::Timestamp;
+use core_domain::facts::Tap;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::version::PREVIOUS;
 use parking_lot::Mutex;
+use replication::facts::UnloggedWrite;
 use replication::rebuild;
 use std::path::Path;
 use std::sync::Arc;
@@ -24,6 +26,9 @@ use storage::{
     WriteBatch,
 };
 use tokio_util::sync::CancellationToken;
+
+/// Each write without a log entry, once it is synced.
+pub static DURABLE_WRITES: Tap<fn(&UnloggedWrite)> = Tap::unobserved();
 
 /// Stored versions in a damaged file.
 const DAMAGED_VERSIONS: usize = 20;
@@ -49,6 +54,8 @@ pub struct DiskState {
     pub writes_until_failure: Option<u64>,
     log_damage: Option<LogDamage>,
     file_damage: Option<FileDamage>,
+    /// Writes without a log entry that the rules' model gets at the next sync. A crash must keep so many batches to keep each.
+    unlogged: Vec<(usize, UnloggedWrite)>,
 }
 
 struct LogDamage {
@@ -78,14 +85,22 @@ impl Disk {
             writes_until_failure: None,
             log_damage: None,
             file_damage: None,
+            unlogged: Vec::new(),
         })))
     }
 
     /// Keeps what a restart finds. The process's engine must not be used again.
     pub fn crash(&self, seed: u64) {
         let mut state = self.0.lock();
-        let survivor = state.contents.crash(seed);
-        state.restart_from(survivor);
+        let (kept, survivor) = (state.contents.kept_in_crash(seed), state.contents.crash(seed));
+        state.restart_from(survivor, kept);
+    }
+
+    /// `write` is the last batch that was written.
+    pub fn note_unlogged(&self, write: UnloggedWrite) {
+        let mut state = self.0.lock();
+        let batches = state.contents.unsynced_batches();
+        state.unlogged.push((batches, write));
     }
 
     /// What is written from now on will be lost in the next crash, unless the node flushes it.
@@ -196,7 +211,10 @@ impl DiskState {
         self.contents.approximate_bytes(Cf::Data, &[], &end).expect("it is in memory")
     }
 
-    fn restart_from(&mut self, survivor: CrashEngine) {
+    /// `survivor` has the first `kept` of the unsynced batches.
+    fn restart_from(&mut self, survivor: CrashEngine, kept: usize) {
+        self.unlogged.retain(|(batches, _)| *batches <= kept);
+        self.unlogged.iter_mut().for_each(|(batches, _)| *batches = 0);
         let LogDamage { readable, reported } =
             self.log_damage.take().unwrap_or(LogDamage { readable: survivor, reported: None });
         if let Some(kind) = reported {
@@ -239,7 +257,7 @@ impl DiskEngine {
             }
             Some(0) => {
                 tracing::info!("a write to the disk fails");
-                state.restart_from(self.contents.copy_synced());
+                state.restart_from(self.contents.copy_synced(), 0);
                 self.ended.cancel();
             }
         }
@@ -268,7 +286,14 @@ impl Engine for DiskEngine {
                 BatchOp::DeleteRange { cf, start, end } => timeline::record((start, end, cf)),
             }
         }
-        self.contents.write(batch, sync)
+        self.contents.write(batch, sync)?;
+        if sync && !self.ended.is_cancelled() {
+            let durable = std::mem::take(&mut self.disk.0.lock().unlogged);
+            if let Some(report) = DURABLE_WRITES.observer() {
+                durable.iter().for_each(|(_, write)| report(write));
+            }
+        }
+        Ok(())
     }
 
     fn ingest(&self, versions: &storage::HiddenPart) -> StorageResult<()> {
@@ -335,7 +360,7 @@ impl Engine for DiskEngine {
         let is_within = |file: &mut FileDamage| start <= &file.first[..] && &file.last[..] <= end;
         if cf == Cf::Data && !self.ended.is_cancelled() {
             // RocksDB syncs its log before it deletes a file.
-            self.contents.sync_wal()?;
+            self.sync_wal()?;
             self.disk.0.lock().file_damage.take_if(is_within);
         }
         Ok(())

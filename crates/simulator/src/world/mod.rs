@@ -24,7 +24,7 @@ mod process;
 mod proxy;
 mod transport;
 
-pub use disk::Disk;
+pub use disk::{DURABLE_WRITES, Disk};
 pub use machine::Machine;
 pub use process::{Process, Serving};
 pub use proxy::Proxy;

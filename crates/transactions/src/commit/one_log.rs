@@ -1,19 +1,18 @@
-//! Commits over several ranges of a node that is alone: one entry, in the log of one of them.
+//! Commits over several ranges that have no replica on another node: one write, through one of them.
 //!
 //! ```text
-//! history     ─┐                        ┌─▶ versions
-//! accounts     ├─ checked together ─▶ one entry in the primary's log ─▶ versions, and those of the others
-//! tellers     ─┘  at one timestamp      └─▶ the status record
+//! history     ─┐                                  ┌─▶ versions
+//! accounts     ├─ checked together ─▶ one command ─┼─▶ versions of the other ranges
+//! tellers     ─┘  at one timestamp                └─▶ the status record
 //! ```
 //!
-//! Where nobody else has a replica, all ranges are applied to one engine, whose write-ahead log also has
-//! theirs: it does not matter which of them an entry is in. What keeps that true:
+//! All these ranges are in one engine, so it does not matter which of them writes. The command usually skips the log
+//! (`replica/unlogged.rs`). What keeps it safe, also as an entry of the primary's log:
 //!
-//! - The others have the entry for a guest (`replica.rs`). Until it is applied they do not split, get no replicas,
+//! - The other ranges admit it as a guest (`replica.rs`). Until it has landed they do not split, get no replicas,
 //!   and serve in no new term, which would not know of it.
-//! - A newcomer begins with a snapshot, never with entries from before (`membership.rs`).
-//! - After a crash every log is applied before any range is served (`store.rs`): an entry that was evaluated later
-//!   lies behind what the guest has written.
+//! - A new replica begins with a snapshot, never with earlier entries (`membership.rs`).
+//! - After a crash every log is applied before any range is served (`store.rs`).
 
 use super::Committer;
 use super::checks::{Checked, holds_rows};

@@ -16,6 +16,7 @@ use super::Committer;
 use super::async_commit::{ASYNC_KEYS_MAX, AsyncPart};
 use super::checks::recorded_commit;
 use super::one_phase::version_op;
+use crate::context::checks::check_durable;
 use crate::context::proposal::{Evaluated, Frees, Obstacle, Step};
 use crate::lock_table::TXN_EXPIRY;
 use crate::propose::flight::Flight;
@@ -258,7 +259,11 @@ impl Committer<'_> {
         txn: TxnId,
     ) -> Result<Option<Outcome>, Obstacle> {
         self.gate.state.lock().check_latches(admission, keys.iter().chain([primary]))?;
-        Ok(outcome_beside(self.engine(), primary, txn)?)
+        let outcome = outcome_beside(self.engine(), primary, txn)?;
+        if outcome.is_some() {
+            check_durable(self.gate, admission, std::iter::once(primary))?;
+        }
+        Ok(outcome)
     }
 
     /// Takes the intents of `txn` off `keys`: into versions, or into nothing with a marker each.
@@ -509,6 +514,12 @@ impl Committer<'_> {
                 state.intents.one_of(span, txn)
             };
             let found = self.search_record(&admission, txn)?;
+            // Rule 13: the record may not be durable yet.
+            let writing = self.gate.state.lock().flights.of_any(|other| other == txn);
+            if let Some(flight) = writing.filter(|_| found.is_some()) {
+                self.landed(&flight).await?;
+                continue;
+            }
             if self.still(&admission).await? {
                 if let (None, Some(intent)) = (found, prewritten) {
                     return Err(RangeError::Intents(vec![intent]));

@@ -3,7 +3,7 @@
 use super::proposal::Obstacle;
 use crate::group::Group;
 use crate::request::RangeError;
-use crate::state::gate::{Admission, GateState};
+use crate::state::gate::{Admission, Gate, GateState};
 use core_domain::{Key, KvError, Timestamp};
 use replication::Leadership;
 use storage::Engine;
@@ -23,6 +23,22 @@ impl GateState {
         self.check_admission(admission)?;
         self.latched(keys).map_or(Ok(()), |flight| Err(Obstacle::Flight(flight)))
     }
+}
+
+/// Rule 13, after the newest versions or the status records of `keys` were read without the gate's lock: they are durable. A range's
+/// only replica writes them before it syncs. Its flight may have begun after the check of the latches.
+pub(crate) fn check_durable<'k>(
+    gate: &Gate,
+    admission: &Admission,
+    keys: impl Iterator<Item = &'k Key>,
+) -> Result<(), Obstacle> {
+    if admission.descriptor.replicas.len() > 1 {
+        return Ok(());
+    }
+    let state = gate.state.lock();
+    // The outcome that a lingering flight writes follows from durable intents.
+    let unsynced = keys.filter_map(|key| state.flights.on(key)).find(|flight| !flight.lingers());
+    unsynced.map_or(Ok(()), |flight| Err(Obstacle::Flight(flight.clone())))
 }
 
 /// Admits a request for `key` if this replica holds the lease of its range.

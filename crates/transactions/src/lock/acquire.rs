@@ -3,6 +3,7 @@
 use super::Locker;
 use super::checks::check_lockable;
 use super::give_back::{GiveBack, Start, let_go};
+use crate::context::checks::check_durable;
 use crate::lock_table::{Acquired, LockTable, Standing, Ticket, Wake};
 use crate::node_state::NodeState;
 use crate::request::{RangeError, RangeResponse, check_keys};
@@ -181,6 +182,10 @@ impl Locker<'_> {
                 }
             };
             let granted = keys.iter().zip(&held).filter(|(_, held)| **held).map(|(key, _)| key);
+            if let Err(obstacle) = check_durable(self.gate, &admission, granted.clone()) {
+                Box::pin(self.pass(obstacle)).await?;
+                continue;
+            }
             if self.still(&admission).await? && self.mark_granted(give_back, granted, mode) {
                 return Ok((values, stamp));
             }
@@ -401,6 +406,7 @@ impl Locker<'_> {
         let mut reader = PointReader::new(self.engine(), keys.len()).with(fates(&reading));
         let mut values = Vec::with_capacity(keys.len());
         for (at, (key, held)) in keys.iter().zip(held).enumerate() {
+            reader.prefetch(keys, at);
             if !*held {
                 values.push(LockedValue::Skipped);
                 continue;

@@ -4,7 +4,7 @@
 //! retry or fail.
 
 use super::checks::check_lockable;
-use crate::context::checks::{admit_by_lease, holds_lease};
+use crate::context::checks::{admit_by_lease, check_durable, holds_lease};
 use crate::group::Group;
 use crate::lock_table::Acquired;
 use crate::node_state::NodeState;
@@ -58,6 +58,7 @@ pub(crate) fn try_lock(
     if let Ok(newest) = newest
         && !is_undecided
         && (reading.is_none() || gate.state.lock().check_not_rolled_back(txn).is_ok())
+        && check_durable(&gate, &admission, std::iter::once(key)).is_ok()
         && holds_lease(group, &admission)
     {
         let committed_at = newest.as_ref().map_or(Timestamp::ZERO, |version| version.commit);

@@ -14,6 +14,7 @@ use super::dead_runs::DeadRuns;
 use super::pipeline::Hurry;
 use core_domain::{Key, PackedWrites, Span, Timestamp, TxnId};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -241,8 +242,10 @@ impl Flights {
         for key in keys {
             self.dead.wrote(key);
             // After a loss of leadership the key may be in flight for somebody else.
-            if self.by_key.get(key).is_some_and(|on| Arc::ptr_eq(on, flight)) {
-                self.by_key.remove(key);
+            if let Entry::Occupied(on) = self.by_key.entry(key.clone())
+                && Arc::ptr_eq(on.get(), flight)
+            {
+                on.remove();
             }
         }
         // What it was evaluated on top of may be under way still, if that came to nothing.

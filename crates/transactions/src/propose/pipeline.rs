@@ -25,7 +25,7 @@ use core_domain::fail_points::FailPoint;
 use core_domain::limits::Limit;
 use futures::FutureExt;
 use parking_lot::Mutex;
-use replication::{Applied, Body, Command, EngineOp, ReplicationError};
+use replication::{Applied, AtOnce, Body, Command, EngineOp, ReplicationError};
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -75,7 +75,7 @@ pub(crate) struct Submission {
     pub ground: Vec<Arc<Flight>>,
     /// The submitter's span, if it is traced.
     pub span: Option<trace::Context>,
-    /// Called exactly once, not from the submitter's task.
+    /// Called exactly once, perhaps before `submit` returns.
     pub done: Box<dyn FnOnce(Landing) + Send>,
 }
 
@@ -91,6 +91,8 @@ pub(crate) struct Hurry {
     called: Notify,
     /// A task waits for the end of [`LINGER`].
     lingers: AtomicBool,
+    /// A submission has come while an entry is under way.
+    queued: Notify,
 }
 
 impl Hurry {
@@ -134,7 +136,7 @@ impl Pipeline {
         queue.waiting.is_empty() && queue.under_way == 0
     }
 
-    /// Never waits.
+    /// Waits for the disk if the calling session has the node to itself, and otherwise for nothing.
     pub fn submit(
         &self,
         group: &Arc<dyn Group>,
@@ -143,6 +145,11 @@ impl Pipeline {
     ) {
         let (queue, hurry) = (self.queue.clone(), self.hurry.clone());
         let pump = Pump { queue, hurry, group: group.clone(), patience: convoys.patience };
+        let may_block = admission::is_alone() || FailPoint::SessionSeemsAlone.is_hit();
+        if may_block && group.descriptor().replicas.len() == 1 {
+            let Some(declined) = pump.write_at_once(submission) else { return };
+            submission = declined;
+        }
         let mut queue = self.queue.lock();
         let txn = submission.flight.txn;
         let is_slow = queue.convoys_late >= LATE_MAX;
@@ -153,6 +160,9 @@ impl Pipeline {
         queue.urgent += usize::from(submission.is_urgent());
         if queue.waiting.is_empty() {
             queue.since = Some(Instant::now());
+        }
+        if queue.waiting.is_empty() && queue.under_way > 0 {
+            self.hurry.queued.notify_waiters();
         }
         queue.waiting.push_back(submission);
         match (queue.urgent, queue.under_way) {
@@ -196,6 +206,28 @@ impl Pump {
         self.start(&mut queue, Some(seat.clone()));
     }
 
+    /// Writes and settles `submission` on this thread, or gives it back.
+    fn write_at_once(&self, mut submission: Submission) -> Option<Submission> {
+        let is_plain = submission.ground.is_empty() && submission.versions.is_none();
+        if !submission.is_urgent() || !is_plain {
+            return Some(submission);
+        }
+        // Its flight keeps the range awake, and nothing in the queue shares a key with it. So the queue need not know.
+        let (group, began) = (&*self.group, std::time::Instant::now());
+        let command = command_of(group, std::slice::from_mut(&mut submission));
+        let writing = AssertUnwindSafe(|| group.try_write_latched(command));
+        let outcome = match std::panic::catch_unwind(writing) {
+            Ok(AtOnce::Done(outcome)) => outcome,
+            Ok(AtOnce::Declined(command)) => {
+                submission.ops = command.into_ops();
+                return Some(submission);
+            }
+            Err(_) => Err(panicked(group)),
+        };
+        settle_all([submission].into_iter(), &outcome, group, began);
+        None
+    }
+
     /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
     fn start(&self, queue: &mut Queue, mut seat: Option<Seat>) {
         if queue.under_way >= Limit::EntriesInFlight.of(ENTRIES_MAX) {
@@ -212,7 +244,13 @@ impl Pump {
                 }
                 let began = Instant::now();
                 let mut proposing = std::pin::pin!(propose(&*pump.group, batch));
-                while tokio::time::timeout(GATHERING_MAX, &mut proposing).await.is_err() {
+                let mut since = began;
+                loop {
+                    tokio::select! {
+                        biased;
+                        () = &mut proposing => break,
+                        () = pump.has_gathered(since) => since = Instant::now(),
+                    }
                     let mut waiting = pump.queue.lock();
                     match waiting.urgent {
                         0 => pump.linger(&mut waiting),
@@ -232,6 +270,17 @@ impl Pump {
                 }
             }
         });
+    }
+
+    /// Ends [`GATHERING_MAX`] after `since`, or later, once a submission waits. A single client thus sets no timer, which would
+    /// wake another thread for each commit.
+    async fn has_gathered(&self, since: Instant) {
+        let queued = self.hurry.queued.notified();
+        let is_empty = self.queue.lock().waiting.is_empty();
+        if is_empty {
+            queued.await;
+        }
+        tokio::time::sleep_until(since + GATHERING_MAX).await;
     }
 
     fn linger(&self, queue: &mut Queue) {
@@ -343,9 +392,10 @@ fn op_bytes(op: &EngineOp) -> usize {
     op.key.len() + op.value.as_ref().map_or(0, |value| value.len())
 }
 
-async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
+/// Takes the effects out of `batch`.
+fn command_of(group: &dyn Group, batch: &mut [Submission]) -> Command {
     let (term, generation) = (batch[0].term, batch[0].generation);
-    for one in &batch {
+    for one in &*batch {
         // Apply accepts a command of term 0 in any term.
         assert!(
             one.term != 0 && (one.term, one.generation) == (term, generation),
@@ -355,7 +405,7 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
             one.generation
         );
     }
-    let ops = match batch.as_mut_slice() {
+    let ops = match &mut *batch {
         [one] => std::mem::take(&mut one.ops),
         many => many.iter_mut().flat_map(|one| std::mem::take(&mut one.ops)).collect(),
     };
@@ -363,23 +413,40 @@ async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
         Some(versions) => Body::Part { versions, ops },
         None => Body::Write { ops },
     };
-    let command = Command { range: group.range(), generation, term, body };
+    Command { range: group.range(), generation, term, body }
+}
+
+async fn propose(group: &dyn Group, mut batch: Vec<Submission>) {
+    let command = command_of(group, &mut batch);
     if let Some(delay) = FailPoint::ProposalDelayed.hit("") {
         Box::pin(tokio::time::sleep(delay)).await;
     }
     let began = std::time::Instant::now();
     // A panic ends what it happened to, not the range's queue, nor the others of the batch.
-    let proposing = AssertUnwindSafe(group.propose(command)).catch_unwind();
-    let outcome = proposing.await.unwrap_or_else(|_| {
-        let reason = "its proposal panicked".into();
-        Err(ReplicationError::OutcomeUnknown { range: group.range(), reason })
-    });
+    let proposing = AssertUnwindSafe(group.write_latched(command)).catch_unwind();
+    let outcome = proposing.await.unwrap_or_else(|_| Err(panicked(group)));
+    settle_all(batch.into_iter(), &outcome, group, began);
+}
+
+fn panicked(group: &dyn Group) -> ReplicationError {
+    ReplicationError::OutcomeUnknown {
+        range: group.range(),
+        reason: "its proposal panicked".into(),
+    }
+}
+
+fn settle_all(
+    batch: impl ExactSizeIterator<Item = Submission>,
+    outcome: &Result<Applied, ReplicationError>,
+    group: &dyn Group,
+    began: std::time::Instant,
+) {
     let batch_size = batch.len() as u64;
     for submission in batch {
         if let Some(span) = &submission.span {
             record_round(span, group, began, batch_size);
         }
-        let landing = match &outcome {
+        let landing = match outcome {
             Ok(Applied::Ok) => Landing::Applied,
             Ok(Applied::StaleGeneration { .. } | Applied::StaleTerm) => Landing::Stale,
             Err(error) if error.is_not_applied() => Landing::NotProposed(error.clone()),

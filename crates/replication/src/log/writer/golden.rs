@@ -75,15 +75,16 @@ impl Node {
         let events = Arc::new(Events::default());
         let queue = Arc::new(Queue::default());
         let unused = || telemetry::metrics::latency("unused", "Unused.");
+        let worker =
+            Worker { sync_seconds: unused(), queue, engine: engine.clone(), trace: events.clone() };
         let writer = Arc::new(LogWriter {
             sync_seconds: unused(),
+            worker: worker.clone(),
             round_seconds: unused(),
-            queue: queue.clone(),
+            queue: worker.queue.clone(),
             unrest: Default::default(),
             thread: Mutex::new(None),
         });
-        let worker =
-            Worker { sync_seconds: unused(), queue, engine: engine.clone(), trace: events.clone() };
         Self { engine, events, worker, writer, logs: BTreeMap::new(), runtime }
     }
 
