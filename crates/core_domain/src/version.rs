@@ -57,6 +57,8 @@ pub enum Feature {
     SchemaChangeJobs,
     /// The records from which dropped objects can be brought back.
     Undrop,
+    /// Writes without a log entry. An older node would go on reading from a replica that was removed before them.
+    UnloggedWrites,
 }
 
 impl Feature {
@@ -77,6 +79,7 @@ impl Feature {
             | Self::Proxies
             | Self::SchemaChangeJobs
             | Self::Undrop
+            | Self::UnloggedWrites
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -98,6 +101,7 @@ impl fmt::Display for Feature {
             Self::LargeValues => "large values and large objects",
             Self::SchemaChangeJobs => "jobs of schema changes",
             Self::Undrop => "statements that bring back dropped objects",
+            Self::UnloggedWrites => "writes without a log entry",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",

@@ -20,7 +20,7 @@ pub trait Group: Send + Sync + 'static {
     /// Entries up to here are applied here.
     fn applied_index(&self) -> LogSequenceNumber;
     /// Another value means that the replica's data may have been replaced in between, other than by its
-    /// log; `None`: they are being replaced, or are gone.
+    /// log; `None`: they are being replaced, or are gone, or the replica has been removed from its range.
     fn contents(&self) -> Option<u64>;
     /// Another replica that is believed to lead.
     fn leader(&self) -> Option<ReplicaPlace>;
@@ -93,7 +93,8 @@ impl Group for Replica {
     }
 
     fn contents(&self) -> Option<u64> {
-        Replica::contents(self)
+        // The last replica of a range writes without raising its applied index, which a removed one may have reached.
+        Replica::contents(self).filter(|_| self.descriptor().replica(self.id()).is_some())
     }
 
     fn leader(&self) -> Option<ReplicaPlace> {

@@ -244,11 +244,15 @@ impl LogWriter {
 
     /// The right to sync on the caller's thread, if the writer is idle and the disk has been quick.
     pub fn try_turn(&self) -> Option<Turn<'_>> {
-        let is_quick = self.queue.pace.lock().usual < QUICK_ROUND_MAX;
         let mut waiting = self.queue.waiting.lock();
+        let mut pace = self.queue.pace.lock();
         let is_idle = !waiting.closed && !waiting.is_busy && waiting.requests.is_empty();
-        waiting.is_busy |= is_quick && is_idle;
-        (is_quick && is_idle).then(|| Turn(&self.worker))
+        if !is_idle || pace.usual >= QUICK_ROUND_MAX {
+            return None;
+        }
+        // The caller's write may hang before its sync, and the node must then stop its heartbeats too.
+        (waiting.is_busy, pace.began) = (true, Some(Instant::now()));
+        Some(Turn(&self.worker))
     }
 
     /// Submits and waits for the disk.
@@ -319,7 +323,7 @@ impl Turn<'_> {
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let mut waiting = self.0.queue.waiting.lock();
-        waiting.is_busy = false;
+        (waiting.is_busy, self.0.queue.pace.lock().began) = (false, None);
         if !waiting.requests.is_empty() {
             self.0.queue.wake();
         }

@@ -15,8 +15,13 @@ use crate::error::Result;
 use crate::log::group::GroupLog;
 use crate::log::writer::Request;
 use core_domain::probes::CodeProbe;
+use core_domain::version::Feature;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// While the log writer has waited longer for the disk, writes use the log.
+const ROUND_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// The result of [`Replica::try_write_latched`].
 pub enum AtOnce {
@@ -65,16 +70,22 @@ impl Replica {
         self.applied_index().0 + self.unlogged_writes.load(Ordering::Acquire)
     }
 
-    /// `None` also for a command that the log would refuse: it says why.
+    /// `None` also for a command that the log would refuse, because the log says why.
     fn admit_unlogged(&self, command: &Command) -> Option<Guest> {
         let guest = self.admit_guest()?;
         let is_current = self.leadership() == (Leadership::Serving { term: command.term })
             && self.descriptor().generation == command.generation
-            && !self.is_frozen();
+            && !self.is_frozen()
+            && self.allows(Feature::UnloggedWrites);
+        // It must not overtake an entry, such as one from before a restart of the Raft group.
+        let running = self.running();
+        let is_next = running.log.last() <= running.machine.applied();
+        // An entry waits for a stalled disk without holding a thread.
+        let is_prompt = self.writer.present_delay() < ROUND_DELAY_MAX;
         let is_valid = command.range == self.range
             && command.unreplicated_family().is_none()
             && command.encoded_bytes_estimate() <= COMMAND_BYTES_MAX;
-        (is_current && is_valid).then_some(guest)
+        (is_current && is_next && is_prompt && is_valid).then_some(guest)
     }
 
     /// Returns the range's log, whose writer must sync next.
