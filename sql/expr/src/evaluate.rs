@@ -4,12 +4,17 @@ use crate::context::EvalContext;
 use crate::error::{EvalResult, Result};
 use crate::limits::{DIMENSIONS_MAX, check_length, too_large};
 use crate::tree::value_set::ValueSet;
-use crate::tree::{BoolTest, BoundFunction, Comparison, Expr, RowPair, Subscript, Volatility};
-use crate::work::weight_of;
+use crate::tree::{
+    BoolTest, BoundFunction, Comparison, Expr, IntegerOp, RowPair, Subscript, Volatility,
+};
+use crate::work::{STEP, weight_of};
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use metering::ALLOWANCE;
 use sql_error::SqlError;
 use std::sync::Arc;
+
+/// Levels of integer operators that are computed at once. After a NULL or an error, each level tries again.
+const INTEGER_DEPTH_MAX: u32 = 4;
 
 impl Expr {
     /// The value for `row`, whose fields `Expr::Column` indexes.
@@ -159,7 +164,14 @@ fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_
     match args {
         [] => func.call(&[], ctx),
         [a] => call_with(func, &[operand(a, row, ctx)?], ctx),
-        [a, b] => call_with(func, &[operand(a, row, ctx)?, operand(b, row, ctx)?], ctx),
+        [a, b] => {
+            if let Some(op) = func.def.0.integer_op
+                && let Some(value) = compute(op, [a, b], row, ctx, INTEGER_DEPTH_MAX)
+            {
+                return ctx.charge(STEP).map(|()| op.datum(value));
+            }
+            call_with(func, &[operand(a, row, ctx)?, operand(b, row, ctx)?], ctx)
+        }
         [a, b, c] => {
             call_with(func, &[a.eval(row, ctx)?, b.eval(row, ctx)?, c.eval(row, ctx)?], ctx)
         }
@@ -167,16 +179,45 @@ fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_
     }
 }
 
-/// As [`Expr::eval`]. Most operands are leaves, for which that call would cost more than their value.
+/// `None` unless both operands are integers, or integer operators on them down to `depth`, and nothing fails.
 #[inline(always)]
-fn operand(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
-    let leaf = match expr {
+fn compute(
+    op: IntegerOp,
+    [a, b]: [&Expr; 2],
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+    depth: u32,
+) -> Option<i64> {
+    let integer = |expr: &Expr| match leaf(expr, row, ctx) {
+        Some(Datum::Int2(value)) => Some(i64::from(*value)),
+        Some(Datum::Int4(value)) => Some(i64::from(*value)),
+        Some(Datum::Int8(value)) => Some(*value),
+        Some(_) => None,
+        None => nested_integer(expr, row, ctx, depth.checked_sub(1)?),
+    };
+    op.apply(integer(a)?, integer(b)?)
+}
+
+fn nested_integer(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>, depth: u32) -> Option<i64> {
+    let Expr::Call { func, args, .. } = expr else { return None };
+    let [a, b] = &args[..] else { return None };
+    compute(func.def.0.integer_op?, [a, b], row, ctx, depth)
+}
+
+#[inline(always)]
+fn leaf<'a>(expr: &'a Expr, row: &'a [Datum], ctx: &EvalContext<'a>) -> Option<&'a Datum> {
+    match expr {
         Expr::Const(value, _) => Some(value),
         Expr::Column { index, .. } => row.get(*index),
         Expr::Param { index, .. } => ctx.params.get(*index),
         _ => None,
-    };
-    match leaf {
+    }
+}
+
+/// As [`Expr::eval`]. Most operands are leaves, for which that call would cost more than their value.
+#[inline(always)]
+fn operand(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>) -> EvalResult {
+    match leaf(expr, row, ctx) {
         Some(Datum::Int4(value)) => Ok(Datum::Int4(*value)),
         Some(Datum::Int8(value)) => Ok(Datum::Int8(*value)),
         Some(value) => Ok(value.clone()),

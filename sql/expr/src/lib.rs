@@ -82,7 +82,7 @@ pub use series::Integers;
 pub use session_facts::{NoSession, ReplicationCall, SessionFacts};
 pub use tree::{
     AggregateDef, AggregateSteps, ArgPattern, BoolTest, BoundCast, BoundFunction, Comparison,
-    DomainRules, Expr, FuncRef, FunctionDef, FunctionKind, Invocation, Kernel, Position, RowPair,
-    SetKernel, Subscript, TypeConstraints, Volatility, is_identical,
+    DomainRules, Expr, FuncRef, FunctionDef, FunctionKind, IntegerOp, Invocation, Kernel, Position,
+    RowPair, SetKernel, Subscript, TypeConstraints, Volatility, is_identical,
 };
 pub use window::{Frame, WindowFunction, WindowInput, WindowValue};

@@ -202,6 +202,11 @@ impl Registry {
         def.is_operator = true;
         def.args = args;
         def.returns = pattern(returns);
+        if let ([ArgPattern::Exact(a), ArgPattern::Exact(b)], ArgPattern::Exact(result)) =
+            (&def.args[..], &def.returns)
+        {
+            def.integer_op = crate::tree::IntegerOp::of(name, [a, b], result);
+        }
         let list = self.operators.entry(name).or_default();
         list.push(def);
         list.last_mut().expect("just pushed")
@@ -237,6 +242,7 @@ impl Registry {
             marking: None,
             reads_session: self.reads_session,
             kind,
+            integer_op: None,
             since: Since::ALWAYS,
             oid: 0,
         }

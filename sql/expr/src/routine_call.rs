@@ -128,6 +128,7 @@ static STAND_INS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
                 marking: None,
                 reads_session: true,
                 kind: kind.clone(),
+                integer_op: None,
                 since: datum::Since::ALWAYS,
                 oid: 0,
             }));

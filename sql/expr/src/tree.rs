@@ -3,6 +3,7 @@
 pub(crate) mod bound_cast;
 mod constraints;
 mod function;
+mod integer_op;
 pub(crate) mod keys;
 mod operands;
 mod same;
@@ -14,6 +15,7 @@ pub use function::{
     AggregateDef, AggregateSteps, ArgPattern, BoundFunction, FuncRef, FunctionDef, FunctionKind,
     Invocation, Kernel, SetKernel, Volatility,
 };
+pub use integer_op::IntegerOp;
 pub use same::is_identical;
 
 use datum::{ColumnType, Datum, RecordShape, SqlType};

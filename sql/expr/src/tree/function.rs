@@ -1,6 +1,6 @@
 //! The function in a call: its definition, its types at one call site, and the way into its kernel.
 
-use super::{Comparison, Expr};
+use super::{Comparison, Expr, IntegerOp};
 use crate::accumulator::Accumulator;
 use crate::context::EvalContext;
 use crate::ctype::Ctype;
@@ -138,6 +138,7 @@ pub struct FunctionDef {
     /// Asks `SessionFacts` about the session or its catalog, so only an executor can call it.
     pub reads_session: bool,
     pub kind: FunctionKind,
+    pub integer_op: Option<IntegerOp>,
     pub since: Since,
     /// The same in every release; above PostgreSQL's own.
     pub oid: u32,

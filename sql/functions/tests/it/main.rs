@@ -3,6 +3,7 @@
 mod aggregates;
 mod expressions;
 mod hostile_arguments;
+mod integers;
 mod oids;
 mod pgcrypto;
 mod printing;
