@@ -38,6 +38,9 @@ pub const TXN_EXPIRY: Duration = Duration::from_secs(5);
 /// Who lives is mostly heard of within that.
 pub const TXN_QUIET: Duration = Duration::from_millis(1500);
 
+/// The table shrinks to this after a large transaction. In a large, empty table each lock would miss the processor's caches.
+const SPARE_KEYS: usize = 3000;
+
 /// The place of one waiter in one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ticket(u64);
@@ -400,6 +403,9 @@ impl LockTable {
         let waited = holdings.waits.into_iter().map(|(key, _)| key);
         for key in holdings.keys.into_iter().chain(waited) {
             self.release_key(txn, key);
+        }
+        if self.keys.capacity() > 2 * SPARE_KEYS + 8 * self.keys.len() {
+            self.keys.shrink_to(SPARE_KEYS);
         }
     }
 
