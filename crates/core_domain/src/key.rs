@@ -238,6 +238,13 @@ impl Span {
         self.start.as_slice() <= key && (self.end.is_empty() || key < self.end.as_slice())
     }
 
+    /// Whether it has the keys just below `end`, which is the end of the keyspace if it is empty.
+    pub fn contains_before(&self, end: &Key) -> bool {
+        let starts_below = end.is_empty() || self.start < *end;
+        let reaches = self.end.is_empty() || (!end.is_empty() && *end <= self.end);
+        !self.is_empty() && starts_below && reaches
+    }
+
     pub fn contains_span(&self, other: &Span) -> bool {
         self.start <= other.start
             && (self.end.is_empty() || (!other.end.is_empty() && other.end <= self.end))

@@ -14,6 +14,7 @@ mod ingestion;
 mod merge;
 mod proposed;
 pub mod registry;
+mod spans;
 #[cfg(test)]
 mod suite;
 
@@ -45,6 +46,7 @@ use openraft::{EntryPayload, LogIdOptionExt, OptionalSend};
 use parking_lot::{Mutex, RwLock};
 use registry::{Registry, Slot};
 use serde::{Deserialize, Serialize};
+use spans::SpanMap;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -59,7 +61,7 @@ static CONTENTS: AtomicU64 = AtomicU64::new(1);
 const APPLY_ENTRIES_MAX: usize = 512;
 
 /// The spans that replicas on this node hold, so that none is installed over another.
-pub type Spans = Mutex<BTreeMap<RangeId, Span>>;
+pub type Spans = Mutex<SpanMap>;
 
 /// What apply asks of the store, to be done after it.
 pub enum HostEvent {
@@ -514,7 +516,9 @@ impl MachineState {
             let mut spans = self.spans.lock();
             spans.insert(self.range, descriptor.span.clone());
             // Its replica is yet to be opened; nobody must take it, or what splits off it, for missing.
-            spans.extend(right_span);
+            if let Some((right, span)) = right_span {
+                spans.insert(right, span);
+            }
         }
         let right = staged.right.map(|(right, term, leader)| {
             let is_led_here = leader == self.replica;

@@ -152,20 +152,24 @@ impl Store {
 
     /// The replica here whose applied span has `key`.
     pub fn group_at(&self, key: &Key) -> Option<Arc<Replica>> {
-        let range = {
-            let spans = self.around.spans.lock();
-            spans.iter().find(|(_, span)| span.contains(key)).map(|(range, _)| *range)
-        };
+        let range = self.around.spans.lock().at(key);
         // One that waits for its first snapshot holds its span already, and has none of it.
         let group = range.and_then(|range| self.group(range));
         group.filter(|group| group.descriptor().span.contains(key))
+    }
+
+    /// The same for the keys just below `end`.
+    pub fn group_before(&self, end: &Key) -> Option<Arc<Replica>> {
+        let range = self.around.spans.lock().before(end);
+        let group = range.and_then(|range| self.group(range));
+        group.filter(|group| group.descriptor().span.contains_before(end))
     }
 
     /// The replicas here that hold part of `span`, and whether together they hold all of it.
     pub fn groups_over(&self, span: &Span) -> (Vec<Arc<Replica>>, bool) {
         let mut held: Vec<(Span, RangeId)> = {
             let spans = self.around.spans.lock();
-            let over = spans.iter().filter_map(|(id, held)| Some((held.intersect(span)?, *id)));
+            let over = spans.over(span).filter_map(|(id, held)| Some((held.intersect(span)?, id)));
             over.filter(|(part, _)| !part.is_empty()).collect()
         };
         held.sort_by(|a, b| a.0.start.cmp(&b.0.start));
@@ -380,7 +384,7 @@ impl Store {
                 is_free = false;
             }
         }
-        if is_free && spans.get(&range).is_none_or(Span::is_empty) {
+        if is_free && spans.get(range).is_none_or(Span::is_empty) {
             spans.insert(range, span.clone());
         }
         Ok(())
@@ -559,7 +563,7 @@ impl Store {
     /// Call it when the replica's data are deleted.
     pub(crate) fn forget_replica(&self, range: RangeId) {
         self.damaged.write().remove(&range);
-        self.around.spans.lock().remove(&range);
+        self.around.spans.lock().remove(range);
         self.around.observer.removed(range);
     }
 
@@ -588,7 +592,10 @@ impl Store {
         if let Ok(Some(stored)) =
             read_record::<RangeDescriptor>(&**self.engine(), range, Tag::Descriptor)
         {
-            self.around.spans.lock().entry(range).or_insert(stored.span);
+            let mut spans = self.around.spans.lock();
+            if spans.get(range).is_none() {
+                spans.insert(range, stored.span);
+            }
         }
     }
 

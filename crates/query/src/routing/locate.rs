@@ -62,10 +62,7 @@ impl RangeSender {
     }
 
     pub(crate) fn local(&self, key: &Key, before: bool) -> Option<Arc<Replica>> {
-        if !before {
-            return self.store.group_at(key);
-        }
-        self.store.groups().into_iter().find(|replica| covers(&replica.descriptor(), key, true))
+        if before { self.store.group_before(key) } else { self.store.group_at(key) }
     }
 
     /// With fewer, one round of calls asks them all, and the directory would save nothing.
@@ -174,12 +171,7 @@ impl RangeSender {
 
 /// Whether the range has `key`, or the keys just `before` it. Before the empty key lies the end of the keyspace.
 fn covers(RangeDescriptor { span, .. }: &RangeDescriptor, key: &Key, before: bool) -> bool {
-    if !before {
-        return span.contains(key);
-    }
-    let starts_below = key.is_empty() || span.start < *key;
-    let reaches = span.end.is_empty() || (!key.is_empty() && *key <= span.end);
-    !span.is_empty() && starts_below && reaches
+    if before { span.contains_before(key) } else { span.contains(key) }
 }
 
 /// The descriptor of a leader with a lease is right. That of any other replica may be behind what other nodes told.

@@ -5,6 +5,7 @@
 //! `store/merge.rs` describes the protocol.
 
 use super::registry::{Slot, Slots, write_tombstone};
+use super::spans::SpanMap;
 use super::{HostEvent, MachineState, Staged};
 use crate::boundary::{self, Boundary, BoundaryCommand, Freeze};
 use crate::command::{Applied, Body};
@@ -16,7 +17,6 @@ use crate::raft_types::LogId;
 use crate::snapshot;
 use core_domain::probes::CodeProbe;
 use core_domain::{Generation, LogSequenceNumber, RangeId, Span};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::WriteBatch;
@@ -133,7 +133,7 @@ impl MachineState {
         slots.set(right.range, Slot::Merged);
         {
             let mut spans = self.spans.lock();
-            spans.remove(&right.range);
+            spans.remove(right.range);
             spans.insert(self.range, descriptor.span.clone());
         }
         self.tell(HostEvent::Merged { range: right.range });
@@ -171,7 +171,7 @@ impl MachineState {
         slots: &mut Slots,
         snapshot: &RangeDescriptor,
     ) -> Result<Vec<RangeDescriptor>> {
-        let overlapping = |spans: &BTreeMap<RangeId, Span>| -> Vec<(RangeId, Span)> {
+        let overlapping = |spans: &SpanMap| -> Vec<(RangeId, Span)> {
             let others = spans.iter().filter(|(range, span)| {
                 **range != self.range && !span.is_empty() && span.overlaps(&snapshot.span)
             });
@@ -198,7 +198,7 @@ impl MachineState {
         }
         for old in &replaced {
             slots.set(old.range, Slot::Merged);
-            spans.remove(&old.range);
+            spans.remove(old.range);
         }
         spans.insert(self.range, snapshot.span.clone());
         Ok(replaced)
