@@ -29,6 +29,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
     let mut is_translated = false;
     'next: while let Some(first) = rest.chars().next() {
         metering::step();
+        let initial = rest.as_bytes()[0];
         if let Some(after) = rest.strip_prefix("FM").or_else(|| rest.strip_prefix("fm")) {
             fill = false;
             rest = after;
@@ -44,7 +45,7 @@ pub(super) fn pieces(template: &str) -> Vec<Piece> {
             rest = after;
             continue;
         }
-        for key in KEYS {
+        for key in KEYS.iter().filter(|key| key.as_bytes()[0].eq_ignore_ascii_case(&initial)) {
             let matches = rest.get(..key.len()).is_some_and(|head| {
                 head == *key || (head.eq_ignore_ascii_case(key) && !is_name(key))
             });
