@@ -31,6 +31,8 @@ pub(crate) const PROBE: f64 = 0.1;
 const COMPARISON: f64 = 0.03;
 /// Starting a subquery.
 pub(crate) const SUBQUERY: f64 = 2.0;
+/// Choosing the partitions for one left row or one run of a subquery.
+pub(crate) const PRUNING: f64 = 1.0;
 
 /// Matching rows are seldom spread evenly, so a plan that stops early is expected to read so many times its share.
 const EARLY_STOP_RISK: f64 = 2.0;

@@ -151,7 +151,8 @@ impl Importer<'_> {
                 let arms =
                     sets.iter().map(|set| self.grouping_set(&input, groups, set, calls, groupings));
                 let arms = arms.collect::<Result<_>>()?;
-                let (node, exprs) = self.combined(rel, |cols| Logical::Append { arms, cols });
+                let (node, exprs) =
+                    self.combined(rel, |cols| Logical::Append { arms, cols, partitions: None });
                 match queries.is_empty() {
                     true => (node, exprs),
                     false => (Logical::With { queries, body: self.tree(node, start) }, exprs),
@@ -189,7 +190,8 @@ impl Importer<'_> {
             RelNode::SetOp { op: SetOperator::Union, all, .. } => {
                 let arms = union_arms(rel, *all).into_iter().map(|arm| self.rel(arm));
                 let arms = arms.collect::<Result<_>>()?;
-                let (node, exprs) = self.combined(rel, |cols| Logical::Append { arms, cols });
+                let (node, exprs) =
+                    self.combined(rel, |cols| Logical::Append { arms, cols, partitions: None });
                 let union = Output { tree: self.tree(node, start), exprs };
                 return Ok(if *all { union } else { self.distinct(union) });
             }

@@ -18,7 +18,7 @@
 //! import             flattens views and subqueries, and defers the select list
 //! decorrelate        subqueries as joins
 //! logical            the tree; every column has one number in the whole query
-//! partition_pruning  the partitions that conditions leave
+//! partition_pruning  the partitions that a plan was made for
 //! switches           conditions that parameters turn off
 //! conditions         conditions made from others
 //! ```

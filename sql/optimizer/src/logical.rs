@@ -8,7 +8,7 @@
 
 use crate::partition_pruning::Pruning;
 use crate::switches::Switch;
-use catalog::TableDescriptor;
+use catalog::{Oid, TableDescriptor};
 use datum::{ColumnType, SqlType};
 use expr::{EvalContext, Expr};
 use plan::conditions::reads;
@@ -155,6 +155,7 @@ pub(crate) enum Logical {
     Append {
         arms: Vec<Output>,
         cols: Vec<Col>,
+        partitions: Option<Box<Partitions>>,
     },
     SetOp {
         intersect: bool,
@@ -188,6 +189,15 @@ pub(crate) struct Scan {
     pub output: Vec<usize>,
     /// The columns that expressions in its indexes or its partition key read.
     pub in_key_expressions: Vec<Col>,
+}
+
+/// The partitioned table whose partitions the arms of an Append scan.
+pub(crate) struct Partitions {
+    pub tree: Arc<PartitionTree>,
+    /// One for each arm, in the order of their bounds.
+    pub leaves: Vec<Oid>,
+    /// What the Append has replaced. The arms test its conditions.
+    pub scan: Scan,
 }
 
 /// Joins that may run in any order in which each member comes after those that its `on` reads.

@@ -4,7 +4,7 @@
 //! partition takes over the scan's columns, and is then planned like any table. Several become an `Append`, whose arms
 //! get new columns that nothing above it reads.
 
-use crate::logical::{Col, Columns, Logical, Output, Query, Scan, Tree, substituted};
+use crate::logical::{Col, Columns, Logical, Output, Partitions, Query, Scan, Tree, substituted};
 use crate::partition_pruning::Pruning;
 use crate::rewrite;
 use catalog::{RowKey, TableDescriptor};
@@ -60,7 +60,11 @@ impl Expander<'_> {
             }
             leaves => {
                 let arms = leaves.iter().map(|leaf| self.arm(scan, parent, &read(leaf)));
-                Logical::Append { arms: arms.collect::<Result<_>>()?, cols }
+                let arms = arms.collect::<Result<_>>()?;
+                let leaves = leaves.iter().map(|leaf| leaf.oid).collect();
+                let partitions =
+                    Partitions { tree: partitions.clone(), leaves, scan: scan.clone() };
+                Logical::Append { arms, cols, partitions: Some(Box::new(partitions)) }
             }
         };
         if !scan.conjuncts.is_empty() {

@@ -73,7 +73,7 @@ impl Pruner<'_> {
                 keep_used(ordinals, cols, used);
                 cols.retain(|col| used[*col]);
             }
-            Logical::Append { arms, cols } => {
+            Logical::Append { arms, cols, .. } => {
                 arms.iter_mut().for_each(|arm| keep_used(&mut arm.exprs, cols, used));
                 cols.retain(|col| used[*col]);
             }

@@ -11,6 +11,7 @@
 //! implication   whether conditions imply a partial index's predicate
 //! conditions    facts about expressions
 //! keys          which expressions and types can bound a key
+//! partition_pruning  the partitions that conditions allow
 //! partitions    the bound keys of a partitioned table
 //! collation     the collation that an expression derives
 //! stack         stack for deep plans
@@ -24,6 +25,7 @@ pub mod conditions;
 mod implication;
 pub mod keys;
 pub mod optimize;
+mod partition_pruning;
 mod partitions;
 pub mod physical;
 mod rel;
@@ -33,6 +35,7 @@ mod statement;
 pub use access::{Access, KeyBound, KeyPart, KeyRange, PatternKind};
 pub use collation::{Collation, innermost};
 pub use implication::implies;
+pub use partition_pruning::is_key_part;
 pub use partitions::{PartitionConstraint, PartitionTree, Route};
 pub use rel::again::SourceRows;
 pub use rel::walk::NODES_PER_OPERATOR;

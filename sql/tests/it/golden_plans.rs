@@ -55,3 +55,8 @@ async fn joins_have_the_pinned_order_and_method() {
 async fn searches_use_the_pinned_inverted_indexes() {
     check("searches.txt", include_str!("../plans/documents.sql")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unions_and_partitions_use_the_indexes_of_their_arms() {
+    check("unions.txt", include_str!("../plans/unions.sql")).await;
+}

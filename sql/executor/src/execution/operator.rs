@@ -240,9 +240,12 @@ fn may_be_volatile(node: &Node) -> bool {
             .flat_map(|(left, right)| [left, right])
             .chain(&join.filter)
             .any(Expr::is_volatile),
-        Op::Limit(_) | Op::Append(_) | Op::SetOp { .. } | Op::Virtual { .. } | Op::Apply(_) => {
-            false
-        }
+        Op::Limit(_)
+        | Op::Append(_)
+        | Op::DynamicAppend(_)
+        | Op::SetOp { .. }
+        | Op::Virtual { .. }
+        | Op::Apply(_) => false,
         Op::WithRef { keys, .. } => keys.is_empty(),
         _ => true,
     };

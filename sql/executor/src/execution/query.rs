@@ -5,6 +5,7 @@ use crate::large_values::ValueReader;
 use crate::prefetch::Prefetched;
 use datum::Datum;
 use expr::OwnedContext;
+use sql_base::Row;
 use std::sync::Arc;
 
 /// A call to another node costs more than reading so many rows in vain.
@@ -23,6 +24,10 @@ pub struct QueryContext {
     pub(crate) shared_scan: Option<Arc<SharedScan>>,
     /// In a subquery: what was read ahead for it.
     pub(crate) prefetched: Option<Arc<Prefetched>>,
+    /// On the right side of a lookup join with a union: the left rows, from which its reads compute their keys.
+    pub(crate) lookup_rows: Option<Arc<[Row]>>,
+    /// Below a merge: how many of its arms hold a page of rows at once.
+    pub(crate) open_reads: usize,
     /// In the part of a distributed plan that workers run.
     pub fragment: Option<Arc<dyn Fragment>>,
 }
@@ -38,6 +43,8 @@ impl QueryContext {
             cursor: None,
             shared_scan: None,
             prefetched: None,
+            lookup_rows: None,
+            open_reads: 1,
             fragment: None,
         }
     }
@@ -78,6 +85,10 @@ impl QueryContext {
         let mut own = self.clone();
         own.eval.subqueries = values;
         own
+    }
+
+    pub(crate) fn looking_up(&self, rows: Arc<[Row]>) -> Self {
+        Self { lookup_rows: Some(rows), ..self.clone() }
     }
 
     pub(crate) fn within(&self, with: Option<Arc<Frame>>) -> Self {

@@ -23,6 +23,12 @@ impl Describer<'_> {
                 let described = self.read(read, self.run(&join.right), &left.columns);
                 self.finish(&join.right, described)
             }
+            None if join.method == JoinMethod::Lookup => {
+                let enclosing = std::mem::replace(&mut self.lookup_row, left.columns.clone());
+                let right = self.node(&join.right)?;
+                self.lookup_row = enclosing;
+                right
+            }
             None => self.node(&join.right)?,
         };
 

@@ -9,7 +9,7 @@ use crate::execution::ExecContext;
 use crate::profile::Profile;
 use expr::Expr;
 use expr::print::Printer;
-use plan::physical::{Aggregate, Node, Op, Recursion, Sort, Step, WithQuery};
+use plan::physical::{Aggregate, DynamicAppend, Node, Op, Recursion, Sort, Step, WithQuery};
 use plan::{CteId, Field, ProjectItem};
 use sql_error::SqlResult;
 use std::collections::HashMap;
@@ -30,6 +30,8 @@ pub(super) struct Describer<'a> {
     pub qualifies: bool,
     /// The text of the correlation variables in scope.
     pub variables: Columns,
+    /// On the right side of a lookup join with a union: the text of the left row's columns.
+    pub lookup_row: Columns,
     /// The recursive queries whose step is being described.
     pub recursions: Vec<CteId>,
     /// The names of the WITH queries that have been read so far.
@@ -55,6 +57,7 @@ impl<'a> Describer<'a> {
             verbose,
             qualifies: verbose,
             variables: Vec::new(),
+            lookup_row: Vec::new(),
             recursions: Vec::new(),
             with_names: HashMap::new(),
             aliases: HashMap::new(),
@@ -126,7 +129,7 @@ impl<'a> Describer<'a> {
 
     fn operator(&mut self, node: &Arc<Node>) -> SqlResult<Described> {
         match &node.op {
-            Op::Read(read) => Ok(self.read(read, self.run(node), &[])),
+            Op::Read(read) => Ok(self.read(read, self.run(node), &self.lookup_row.clone())),
             Op::Virtual { table, key, .. } => {
                 let Described { entry, columns } = self.system_table(table.0.name, &node.fields);
                 let key = key.iter().map(|key| table.0.columns[key.ordinal].name.to_owned());
@@ -169,7 +172,8 @@ impl<'a> Describer<'a> {
             Op::Limit(limit) => self.over(&limit.input, "Limit", |_, entry, _| entry),
             Op::DistinctOn { input, .. } => self.over(input, "Unique", |_, entry, _| entry),
             Op::Lock(lock) => self.over(&lock.input, "LockRows", |_, entry, _| entry),
-            Op::Append(inputs) => self.append(inputs),
+            Op::Append(inputs) => self.append("Append", inputs),
+            Op::DynamicAppend(append) => self.dynamic_append(append),
             Op::SetOp { intersect, all, left, right } => self.set_op(*intersect, *all, left, right),
             Op::With { queries, body } => self.with(queries, body),
             Op::Recursion(recursion) => self.recursion(recursion),
@@ -263,8 +267,8 @@ impl<'a> Describer<'a> {
     }
 
     /// The columns are called as those of the first input.
-    fn append(&mut self, inputs: &[Arc<Node>]) -> SqlResult<Described> {
-        let mut entry = Entry::new("Append");
+    fn append(&mut self, node_type: &'static str, inputs: &[Arc<Node>]) -> SqlResult<Described> {
+        let mut entry = Entry::new(node_type);
         let mut columns = None;
         for input in inputs {
             let input = self.node(input)?;
@@ -272,6 +276,13 @@ impl<'a> Describer<'a> {
             entry = entry.child(Relationship::Member, input.entry);
         }
         Ok(Described { entry, columns: columns.unwrap_or_default() })
+    }
+
+    fn dynamic_append(&mut self, append: &DynamicAppend) -> SqlResult<Described> {
+        let node_type = if append.merge_keys.is_empty() { "Append" } else { "Merge Append" };
+        let Described { entry, columns } = self.append(node_type, &append.arms)?;
+        let keys = calls::sort_keys(&append.merge_keys, self.printer(&columns));
+        Ok(Described { entry: entry.list("Sort Key", keys), columns })
     }
 
     fn set_op(

@@ -2,8 +2,8 @@
 
 use super::hand_over::{Vectorized, needs_vectorized};
 use super::{
-    aggregate, apply, functions, join, lock, lookup, read, sets, sort, streaming, window_stream,
-    with,
+    aggregate, apply, dynamic_append, functions, join, lock, lookup, read, sets, sort, streaming,
+    window_stream, with,
 };
 use crate::execution::{Demand, Input, Operator};
 use plan::physical::{JoinMethod, Node, Op};
@@ -49,6 +49,7 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
         Op::Limit(plan) => Box::new(streaming::Limit::new(plan, demand)),
         Op::DistinctOn { input, keys } => Box::new(sets::DistinctOn::new(whole(input), keys)),
         Op::Append(arms) => Box::new(streaming::Append::new(arms, demand)),
+        Op::DynamicAppend(plan) => Box::new(dynamic_append::DynamicAppend::new(plan, demand)),
         Op::SetOp { intersect, all, left, right } => {
             Box::new(sets::SetOp::new(*intersect, *all, whole(left), whole(right)))
         }

@@ -1,10 +1,10 @@
-//! Joins through an index of the right table, or a key of a system relation.
+//! Joins through an index of the right table or of each arm of a union, or through a key of a system relation.
 //!
 //! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
 //! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
 
 use super::join::{self, Probes, Table};
-use super::read::Reader;
+use super::partners::{Partners, first_read};
 use super::read_sizes::ReadSizes;
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
@@ -35,7 +35,7 @@ const FETCHED_PARTNERS_MAX: f64 = 2.0;
 pub(super) struct LookupJoin {
     plan: Arc<Join>,
     left: Input,
-    right: Option<Reader>,
+    right: Option<Partners>,
     table: Table,
     /// Left rows whose partners are in `table`.
     probes: Probes,
@@ -52,15 +52,11 @@ pub(super) struct LookupJoin {
 
 impl LookupJoin {
     pub fn new(plan: &Arc<Join>) -> Self {
-        let (right, keys_per_row) = match &plan.right.op {
-            Op::Read(read) => {
-                (Some(Reader::new(&plan.right, read)), read.access.spans_max().max(1))
-            }
-            _ => (None, 1),
-        };
+        let (right, read) = (Partners::of(&plan.right), first_read(&plan.right));
+        let keys_per_row = read.map_or(1, |read| read.access.spans_max().max(1));
         // One partner decides a semi or anti join, and a batch would read them all.
-        let partners_max = match &plan.right.op {
-            Op::Read(read) if fetches_rows(&read.access) => FETCHED_PARTNERS_MAX,
+        let partners_max = match read {
+            Some(read) if fetches_rows(&read.access) => FETCHED_PARTNERS_MAX,
             _ => SCANNED_PARTNERS_MAX,
         };
         let needs_few = matches!(plan.kind, JoinType::Semi | JoinType::Anti)
@@ -81,7 +77,7 @@ impl LookupJoin {
         }
     }
 
-    fn reader(right: &mut Option<Reader>) -> SqlResult<&mut Reader> {
+    fn reader(right: &mut Option<Partners>) -> SqlResult<&mut Partners> {
         right.as_mut().ok_or_else(|| SqlError::internal("a lookup join's right side is no table"))
     }
 
@@ -103,7 +99,7 @@ impl LookupJoin {
             }
             return self.table.extend(partners, &context.eval.borrow()).map(|()| true);
         };
-        reader.seek(context, rows.iter().map(Vec::as_slice))?;
+        reader.seek(context, rows)?;
         let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
         let mut bytes = 0;
         while let Some(mut partners) = reader.next(context, rows_max).await? {
@@ -125,7 +121,7 @@ impl LookupJoin {
             Some(single) => single,
             None => {
                 let row = self.singles.pop_front().unwrap_or_default();
-                reader.seek(context, [&row[..]].into_iter())?;
+                reader.seek(context, std::slice::from_ref(&row))?;
                 reader.count(context, 1, 0);
                 (row, false)
             }

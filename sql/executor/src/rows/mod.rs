@@ -11,7 +11,8 @@
 //! aggregate.rs  GROUP BY and DISTINCT           sort.rs       sorts
 //! window_stream.rs  the window operator         window.rs     one call over a partition
 //! window_frames.rs  peers and frames            window_aggregate.rs  an aggregate over each frame
-//! paged_rows.rs a list of rows that can spill
+//! paged_rows.rs a list of rows that can spill   partners.rs   the right side of a lookup join
+//! dynamic_append.rs  unions that prune or merge their arms
 //! range_frame.rs  the edges of RANGE frames     read_sizes.rs  how many rows to read next
 //! read_ahead.rs batched reads for subqueries    sets.rs       INTERSECT, EXCEPT, DISTINCT ON
 //! lock.rs       FOR UPDATE                      to_lock.rs    the same for cursors
@@ -25,6 +26,7 @@ mod aggregate;
 mod answer;
 mod apply;
 mod build;
+mod dynamic_append;
 mod functions;
 mod group_state;
 mod hand_over;
@@ -33,6 +35,7 @@ mod keys;
 mod lock;
 mod lookup;
 mod paged_rows;
+mod partners;
 mod planning;
 mod range_frame;
 mod read;

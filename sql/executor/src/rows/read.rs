@@ -25,6 +25,8 @@ use std::sync::{Arc, OnceLock};
 const PAGE_GROWTH: usize = 4;
 const FIRST_PAGE_ROWS_MAX: usize = 1024;
 const PAGE_ROWS_MAX: usize = 8192;
+/// The arms of a merge divide that among them, down to this.
+const SHARED_PAGE_ROWS_MIN: usize = 32;
 
 pub struct Reader {
     node: Arc<Node>,
@@ -107,7 +109,10 @@ impl Reader {
     }
 
     async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
-        self.seek(context, [&[][..]].into_iter())?;
+        match &context.lookup_rows {
+            Some(rows) => self.seek(context, rows.iter().map(Vec::as_slice))?,
+            None => self.seek(context, [&[][..]].into_iter())?,
+        }
         if self.plan.division != Division::Whole
             && let Some(cursor) = &mut self.cursor
         {
@@ -143,7 +148,8 @@ impl Reader {
             cursor.go_on_at(context.exec.read_at);
         }
         let wanted = wanted.min(FIRST_PAGE_ROWS_MAX);
-        let rows_max = self.page_sizes.next(context, wanted, PAGE_GROWTH, PAGE_ROWS_MAX);
+        let share = (PAGE_ROWS_MAX / context.open_reads).max(SHARED_PAGE_ROWS_MIN);
+        let rows_max = self.page_sizes.next(context, wanted, PAGE_GROWTH, share);
         let hits = cursor.hits(&context.exec, rows_max).await?;
         Ok(hits.map(|hits| self.hits = hits).is_some())
     }

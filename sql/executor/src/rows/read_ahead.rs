@@ -29,6 +29,8 @@ pub(super) fn keyed_reads(subquery: &Arc<Node>) -> Vec<Arc<Read>> {
             }
             Op::Join(join) if join.method == JoinMethod::Lookup => open.push(&join.left),
             Op::Apply(apply) => open.push(&apply.left),
+            // An execution may read few of its arms.
+            Op::DynamicAppend(_) => {}
             _ => open.extend(node.inputs()),
         }
     }

@@ -241,7 +241,7 @@ impl Terms {
 }
 
 /// Whether keys with this collator are in `order`.
-pub(super) fn is_ordered_by(collator: Option<&Collator>, order: Option<&TextOrder>) -> bool {
+pub(crate) fn is_ordered_by(collator: Option<&Collator>, order: Option<&TextOrder>) -> bool {
     order.map(TextOrder::collator) == collator.map(Some)
 }
 

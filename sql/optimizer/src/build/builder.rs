@@ -223,17 +223,35 @@ impl Builder<'_> {
         wanted: Wanted<'_>,
     ) -> Result<Arc<Node>> {
         let built = self.tree(&output.tree, wanted)?;
-        let mut exprs = output.exprs.clone();
+        Ok(self.selected(built, &output.exprs, fields))
+    }
+
+    /// The values of `exprs` for each row of `built`.
+    pub fn selected(&mut self, built: Built, exprs: &[Expr], fields: Vec<Field>) -> Arc<Node> {
+        match self.projection(&built, exprs, fields) {
+            Some(node) => self.vectorized_if(false, node),
+            None => built.node,
+        }
+    }
+
+    /// The same, for the row executor. `None` if `built` has just these columns.
+    pub fn projection(
+        &mut self,
+        built: &Built,
+        exprs: &[Expr],
+        fields: Vec<Field>,
+    ) -> Option<Arc<Node>> {
+        let mut exprs = exprs.to_vec();
         self.place(&mut exprs, &built.layout);
         let is_own =
             |(at, expr): (usize, &Expr)| matches!(expr, Expr::Column { index, .. } if *index == at);
         if exprs.len() == built.layout.len() && exprs.iter().enumerate().all(is_own) {
-            return Ok(built.node);
+            return None;
         }
         let rows = built.estimate().rows;
         let estimate = built.estimate().streamed(rows, rows * cost::ROW);
-        let op = Op::Project { input: built.node, exprs: exprs.into() };
-        Ok(self.vectorized_if(false, Arc::new(Node { op, fields, estimate })))
+        let op = Op::Project { input: built.node.clone(), exprs: exprs.into() };
+        Some(Arc::new(Node { op, fields, estimate }))
     }
 
     /// Has DataFusion run `node` if it `is_large`, unless the session has chosen an executor.

@@ -3,6 +3,7 @@
 use super::builder::{Builder, Built};
 use super::join_search::{Candidate, Search, Side, Source};
 use super::system::SystemScan;
+use super::union::Union;
 use crate::conditions::{hash_keys, split_sides};
 use crate::cost::{self, Wanted};
 use crate::logical::{Col, Joins, Logical, Tree};
@@ -25,6 +26,14 @@ impl Builder<'_> {
         let sources = joins.members.iter().map(|member| self.source(&member.tree, wanted));
         let sources = sources.collect::<Result<_>>()?;
         let mut search = Search::new(joins, sources, wanted, self.may_vectorize(wanted));
+        for (at, member) in joins.members.iter().enumerate() {
+            if let (Some(union), JoinType::Inner) =
+                (Union::of_scans(&member.tree.node), member.kind)
+                && let Some(ordered) = self.union_in_order(union, wanted)?
+            {
+                search.ordered_union = Some((at, ordered));
+            }
+        }
         let best = search.run(&self.estimator)?;
         let plan = self.replay(&search, &best)?;
         Ok(self.filter(plan, search.constant_conditions(), 1.0))
@@ -68,6 +77,12 @@ impl Builder<'_> {
                         on.extend(scan.conjuncts);
                         self.system_rows(scan, key, &plan.layout)
                     }
+                    (Source::Plan(_), JoinMethod::Lookup)
+                        if let Some(union) =
+                            Union::of_scans(&search.joins.members[*at].tree.node) =>
+                    {
+                        self.union_lookup(union, &on, &plan.layout)
+                    }
                     (Source::Plan(built), _) => built.clone(),
                     (Source::Table(scan), JoinMethod::Lookup) => {
                         let request = read::Request {
@@ -98,7 +113,10 @@ impl Builder<'_> {
 
     fn first(&mut self, search: &Search<'_>, best: &Candidate) -> Built {
         let built = match search.source(best.first) {
-            Source::Plan(built) => built.clone(),
+            Source::Plan(built) => match &search.ordered_union {
+                Some((_, ordered)) if best.sorted > 0 => ordered.clone(),
+                _ => built.clone(),
+            },
             Source::Table(scan) => {
                 let ordered =
                     (best.sorted > 0).then(|| search.ordered_read(&self.estimator, scan)).flatten();

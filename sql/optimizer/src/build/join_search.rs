@@ -10,6 +10,7 @@
 
 use super::builder::Built;
 use super::system::SystemScan;
+use super::union::Union;
 use crate::conditions::{equal_dates, split_sides};
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
@@ -105,6 +106,8 @@ pub(super) struct Search<'j> {
     inputs: Vec<Input<'j>>,
     predicates: Vec<Predicate<'j>>,
     pub wanted: Wanted<'j>,
+    /// The member that has the first wanted key, if it is a union that can be read in that order, and that plan.
+    pub ordered_union: Option<(usize, Built)>,
     /// Large hash joins will run on DataFusion.
     is_vectorized: bool,
     /// By member and predicates: the cost of one lookup, if an index answers it.
@@ -152,7 +155,15 @@ impl<'j> Search<'j> {
             Input { source, estimate, requires }
         };
         let inputs = sources.into_iter().enumerate().map(input).collect();
-        Self { joins, inputs, predicates, wanted, is_vectorized, lookups: HashMap::new() }
+        Self {
+            joins,
+            inputs,
+            predicates,
+            wanted,
+            ordered_union: None,
+            is_vectorized,
+            lookups: HashMap::new(),
+        }
     }
 
     pub fn source(&self, at: usize) -> &Source<'j> {
@@ -261,6 +272,12 @@ impl<'j> Search<'j> {
         }
         if self.joins.members[at].kind != JoinType::Inner {
             return Vec::new();
+        }
+        if let Some((_, ordered)) = self.ordered_union.as_ref().filter(|(own, _)| *own == at) {
+            let (estimate, sorted) = (ordered.estimate(), ordered.sorted);
+            let keys = self.wanted.order[..sorted].iter().map(|key| &key.expr);
+            let run_rows = estimate.rows / estimator.groups(keys, estimate.rows);
+            return vec![plain.clone(), Candidate { estimate, sorted, run_rows, ..plain }];
         }
         let Source::Table(scan) = input.source else { return vec![plain] };
         let ordered = self.ordered_read(estimator, scan).map(|best| Candidate {
@@ -517,7 +534,13 @@ impl<'j> Search<'j> {
     /// The cost of finding one left row's partners by an index that the join's conditions narrow.
     fn lookup(&mut self, estimator: &Estimator<'_>, at: usize, on: Vec<usize>) -> Option<Estimate> {
         let Source::Table(scan) = self.inputs[at].source else {
-            return SystemScan::of(&self.joins.members[at].tree.node)?.lookup(&self.exprs(&on));
+            let (node, joined) = (&*self.joins.members[at].tree.node, self.exprs(&on));
+            if let Some(scan) = SystemScan::of(node) {
+                return scan.lookup(&joined);
+            }
+            let of_union =
+                || Union::of_scans(node).filter(|_| !joined.is_empty())?.lookup(estimator, &joined);
+            return *self.lookups.entry((at, on)).or_insert_with(of_union);
         };
         if on.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
             return None;

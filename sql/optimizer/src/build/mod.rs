@@ -1,17 +1,19 @@
 //! The physical operator for each logical node. Every node is planned once; what its reader wants goes down as a hint.
 
 pub(crate) mod builder;
+mod extremes;
 mod join_order;
 mod join_search;
 mod system;
 mod transient_index;
+mod union;
+mod union_pruning;
 
 use crate::conditions::{hash_keys, split_fields, terms_of};
 use crate::cost::{self, Wanted};
 use crate::logical::{self, Col, Logical, Output, Scan, Tree};
 use crate::read;
 use builder::{Builder, Built};
-use datum::SqlType;
 use expr::work::STEP;
 use expr::{BoolTest, Comparison, Expr};
 use plan::access::nearest::distance_of;
@@ -29,6 +31,7 @@ use plan::{
 use std::sync::Arc;
 use syntax::Result;
 use system::SystemScan;
+use union::Union;
 
 /// Guesses where nothing is known.
 const FUNCTION_ROWS: f64 = 100.0;
@@ -160,10 +163,14 @@ impl Builder<'_> {
                 self.aggregate(input, groups, calls, wanted)?
             }
             Logical::Window { input, calls } => self.window(input, calls, wanted, None)?,
-            Logical::Sort { input, keys } => self.sort(input, keys, unordered.rows, None)?,
-            Logical::Limit { input, limit, offset, ties } => {
-                self.limit(input, limit.as_ref(), offset.as_ref(), ties.as_deref())?
-            }
+            Logical::Sort { input, keys } => Built {
+                sorted: keys_in_order(node, wanted),
+                ..self.sort(input, keys, unordered.rows, None)?
+            },
+            Logical::Limit { input, limit, offset, ties } => Built {
+                sorted: keys_in_order(&input.node, wanted),
+                ..self.limit(input, limit.as_ref(), offset.as_ref(), ties.as_deref())?
+            },
             Logical::DistinctOn { input, keys } => {
                 let input = self.tree(input, unordered.filtered(1.0 / ROWS_PER_GROUP))?;
                 let rows = input.estimate().rows;
@@ -174,10 +181,12 @@ impl Builder<'_> {
                 self.place(&mut keys, &input.layout);
                 input.under(estimate, |input| Op::DistinctOn { input, keys: keys.into() })
             }
-            Logical::Append { arms, cols } => {
-                let arms = arms.iter().map(|arm| self.output(arm, self.fields(cols), unordered));
-                let arms = arms.collect::<Result<Vec<_>>>()?;
-                self.append(arms, cols.clone())
+            Logical::Append { arms, cols, partitions } => {
+                let union = Union { arms, cols, partitions: partitions.as_deref() };
+                match self.union_in_order(union, wanted)? {
+                    Some(built) => built,
+                    None => self.union(union, unordered)?,
+                }
             }
             Logical::SetOp { intersect, all, sides, cols } => {
                 let [left, right] = self.both(sides, cols, 0)?;
@@ -292,15 +301,6 @@ impl Builder<'_> {
             input.estimate().streamed(rows, rows * cost::HASHED_ROW * calls.len() as f64);
         let op = Op::Window { input: input.node, calls: calls.into() };
         Ok(Built { sorted, ..self.node(op, [input.layout, cols].concat(), estimate) })
-    }
-
-    fn append(&self, arms: Vec<Arc<Node>>, layout: Vec<Col>) -> Built {
-        let sum =
-            |part: fn(&Estimate) -> f64| arms.iter().map(|arm| part(&arm.estimate)).sum::<f64>();
-        let startup = arms.first().map_or(0.0, |arm| arm.estimate.startup);
-        let estimate =
-            Estimate { rows: bounded(sum(|own| own.rows)), startup, total: sum(|own| own.total) };
-        self.node(Op::Append(arms.into()), layout, estimate)
     }
 
     /// `loops`: 1 if the second runs many times.
@@ -423,7 +423,7 @@ impl Builder<'_> {
         let keys: Vec<SortKey> =
             keys.map(|(key, at)| SortKey { expr: groups[*at].1.clone(), ..key.clone() }).collect();
         let rows = wanted.rows.filter(|_| !keys.is_empty()).map(|rows| rows * ROWS_PER_GROUP);
-        let input = match self.extremes(input, groups, calls) {
+        let input = match self.extremes(input, groups, calls)? {
             Some(ends) => ends,
             None => self.tree(input, Wanted::new(&keys, rows))?,
         };
@@ -473,62 +473,6 @@ impl Builder<'_> {
             step: Step::Whole,
         };
         (aggregate, estimate, is_large || is_parallel)
-    }
-
-    /// For `min` and `max` alone: only the rows at the ends of indexes, if reading those is cheaper.
-    fn extremes(
-        &mut self,
-        input: &Tree,
-        groups: &[(Col, Expr)],
-        calls: &[(Col, AggregateCall)],
-    ) -> Option<Built> {
-        let Logical::Scan(scan) = &*input.node else { return None };
-        if !groups.is_empty() || calls.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
-            return None;
-        }
-        let mut ends = Vec::new();
-        for (_, call) in calls {
-            let (name @ ("min" | "max"), [column @ Expr::Column { .. }], None) =
-                (call.function.def.name, call.args.as_slice(), &call.filter)
-            else {
-                return None;
-            };
-            if call.function.routine.is_some() || column.sql_type().is_record() {
-                return None;
-            }
-            let mut own = scan.clone();
-            own.conjuncts.push(Expr::IsNull { arg: Box::new(column.clone()), negated: true });
-            let expr = column.clone().sort_key(call.function.order.as_ref());
-            let order = [SortKey { expr, descending: name == "max", nulls_first: false }];
-            let best = read::best(
-                &self.estimator,
-                &read::Request::new(&own, Wanted::new(&order, Some(1.0))),
-            );
-            if best.path.sorted == 0 {
-                return None;
-            }
-            ends.push((own, best));
-        }
-        let whole = read::best(&self.estimator, &read::Request::new(scan, Wanted::default()));
-        if ends.iter().map(|(_, best)| best.estimate.until(1.0)).sum::<f64>() > whole.estimate.total
-        {
-            return None;
-        }
-        let mut arms = Vec::new();
-        for (scan, best) in ends {
-            let read = self.read(&scan, best, &[]);
-            let estimate =
-                Estimate { rows: 1.0, total: read.estimate().until(1.0), ..read.estimate() };
-            let limit = Some(Expr::constant(datum::Datum::Int8(1), SqlType::Int8));
-            let first =
-                |input| Op::Limit(Arc::new(Limit { input, limit, offset: None, ties: None }));
-            arms.push(Built { sorted: 0, ..read.under(estimate, first) });
-        }
-        if arms.len() == 1 {
-            return arms.pop();
-        }
-        let layout = arms.first()?.layout.clone();
-        Some(self.append(arms.into_iter().map(|arm| arm.node).collect(), layout))
     }
 
     /// `bound`: the LIMIT and OFFSET directly above, placed.
@@ -610,6 +554,13 @@ impl Builder<'_> {
         };
         Ok(input.under(estimate, |input| Op::Limit(Arc::new(Limit { input, limit, offset, ties }))))
     }
+}
+
+/// How many of the wanted keys are in order because `node` sorts by them.
+fn keys_in_order(node: &Logical, wanted: Wanted<'_>) -> usize {
+    let (Logical::Sort { keys, .. }, false) = (node, wanted.may_be_rough) else { return 0 };
+    let pairs = keys.iter().zip(wanted.order);
+    pairs.take_while(|(own, wanted)| own == wanted && !own.expr.is_volatile()).count()
 }
 
 /// Whether the rows that a filter tests come from DataFusion or from a whole table, at most with the results of subqueries.

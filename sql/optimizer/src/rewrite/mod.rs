@@ -7,6 +7,7 @@ mod barrier;
 pub(crate) mod ctid;
 mod guards;
 pub(crate) mod join_graph;
+mod row_numbers;
 
 use crate::conditions::{count_with_offset, factored};
 use crate::logical::{Col, Joins, Logical, Member, Output, Tree, substituted};
@@ -120,7 +121,9 @@ fn push_into(
                 |call: &WindowCall, col: Col| call.partition.iter().any(|e| is_column(e, col));
             let splits =
                 |col: Col| col >= start && !calls.iter().all(|(_, call)| partitions(call, col));
-            through(input, conjuncts, &splits)
+            let kept = through(input, conjuncts, &splits)?;
+            row_numbers::limit_input(input, calls, &kept);
+            Ok(kept)
         }
         Logical::DistinctOn { input, keys } => {
             let start = input.own.start;
@@ -141,7 +144,7 @@ fn push_into(
             push(input, moved.iter().map(|c| substituted(c, &cols, &exprs)).collect(), eval)?;
             Ok(kept)
         }
-        Logical::Append { arms, cols } if size(&conjuncts) * arms.len() <= COPIED_NODES_MAX => {
+        Logical::Append { arms, cols, .. } if size(&conjuncts) * arms.len() <= COPIED_NODES_MAX => {
             let moves = |c: &Expr| arms.iter().all(|arm| stays_small(c, cols, &arm.exprs));
             let (moved, kept): (Vec<Expr>, _) = conjuncts.into_iter().partition(moves);
             arms.iter_mut().try_for_each(|arm| push_copies(arm, cols, &moved, eval))?;
@@ -209,7 +212,7 @@ pub(crate) fn limit_arms(tree: &mut Tree) -> Result<()> {
         return Ok(());
     };
     let Logical::Sort { input, keys } = &mut *input.node else { return Ok(()) };
-    let Logical::Append { arms, cols } = &mut *input.node else { return Ok(()) };
+    let Logical::Append { arms, cols, .. } = &mut *input.node else { return Ok(()) };
     let count = count_with_offset(limit, offset.as_ref())?;
     if count.is_volatile()
         || !keys

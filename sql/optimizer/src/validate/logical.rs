@@ -86,7 +86,7 @@ impl Checker<'_> {
                 self.conditions(on, &row).map(|()| row)
             }
             Logical::Apply(apply) => self.apply(apply),
-            Logical::Append { arms, cols } => self.arms(arms, cols),
+            Logical::Append { arms, cols, .. } => self.arms(arms, cols),
             Logical::SetOp { sides: both, cols, .. }
             | Logical::Recursion { terms: both, cols, .. } => self.arms(both, cols),
             Logical::With { queries, body } => {

@@ -42,6 +42,10 @@ impl Scope<'_> {
                 below.node(&join.left)?;
                 Scope { lookup_row: &join.left.fields, ..below }.node(&join.right)
             }
+            // These may stand between a lookup join and its reads.
+            Op::DynamicAppend(_) | Op::Project { .. } => {
+                node.inputs().into_iter().try_for_each(|input| self.node(input))
+            }
             _ => node.inputs().into_iter().try_for_each(|input| below.node(input)),
         }
     }
@@ -95,6 +99,15 @@ impl Scope<'_> {
             }
             Op::Append(_) | Op::SetOp { .. } | Op::Recursion(_) => {
                 inputs.iter().try_for_each(|arm| expect_width(arm.fields.len(), declared))?;
+                width = declared;
+            }
+            Op::DynamicAppend(append) => {
+                inputs.iter().try_for_each(|arm| expect_width(arm.fields.len(), declared))?;
+                self.exprs(append.merge_keys.iter().map(|key| &key.expr), &[&node.fields])?;
+                if let Some(pruning) = &append.pruning {
+                    expect_width(pruning.left_width, self.lookup_row.len())?;
+                    expect_width(pruning.arms.len(), inputs.len())?;
+                }
                 width = declared;
             }
             Op::With { body, .. } => width = body.fields.len(),
@@ -219,6 +232,7 @@ fn name(op: &Op) -> &'static str {
         Op::Limit(_) => "Limit",
         Op::DistinctOn { .. } => "DistinctOn",
         Op::Append(_) => "Append",
+        Op::DynamicAppend(_) => "DynamicAppend",
         Op::Vectorized(_) => "Vectorized",
         Op::Exchange(_) => "Exchange",
         Op::Sample { .. } => "Sample",

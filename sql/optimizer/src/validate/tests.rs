@@ -95,7 +95,10 @@ fn malformed_logical_nodes_are_found() {
     for (tree, expected) in [
         (joined(JoinType::Inner, values(1)), "Joins has an inner member with an ON"),
         (joined(JoinType::Full, values(1)), "Joins has a full join as a member"),
-        (tree(Logical::Append { arms, cols: vec![1, 2] }), "Append has 0 values for 2 columns"),
+        (
+            tree(Logical::Append { arms, cols: vec![1, 2], partitions: None }),
+            "Append has 0 values for 2 columns",
+        ),
         (values(9), "the result is given column 9, which has no field"),
     ] {
         assert_eq!(pruned(tree, 1), expected);

@@ -21,13 +21,16 @@ mod portable;
 pub use estimate::{Estimate, bounded};
 
 use crate::access::Access;
+use crate::partitions::PartitionTree;
 use crate::rel::{
     AggregateCall, ApplyKind, CteId, Field, ProjectItem, Rel, RowSource, Sample, SortKey,
     TableFunctionCall, VirtualTableRef, WindowCall,
 };
-use catalog::TableDescriptor;
-use expr::Expr;
+use catalog::{Oid, TableDescriptor};
+use datum::Datum;
+use expr::{EvalContext, Expr};
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -127,6 +130,8 @@ pub enum Op {
     Recursion(Arc<Recursion>),
     #[serde(skip)]
     Lock(Arc<Lock>),
+    #[serde(skip)]
+    DynamicAppend(Arc<DynamicAppend>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -219,7 +224,8 @@ pub enum JoinMethod {
     HashRight,
     /// The left rows are hashed.
     HashLeft,
-    /// `right` is a [`Read`] whose keys are computed from the left row, many rows at a time. Keeps the left order.
+    /// `right` is a [`Read`] whose keys are computed from the left row, many rows at a time, or a [`DynamicAppend`] of such reads.
+    /// Keeps the left order.
     Lookup,
 }
 
@@ -320,6 +326,35 @@ pub struct Lock {
     pub outer: Vec<((usize, usize), Expr)>,
 }
 
+/// An Append that decides while it runs which arms it reads, or which arm gives the next row.
+#[derive(Debug)]
+pub struct DynamicAppend {
+    pub arms: Vec<Arc<Node>>,
+    /// Each arm is sorted by these keys, and the result is too. Without keys, the arms are read in turn.
+    pub merge_keys: Vec<SortKey>,
+    pub pruning: Option<RuntimePruning>,
+}
+
+/// Selects among arms that read partitions, by correlation variables and by the left row of a lookup join.
+#[derive(Debug)]
+pub struct RuntimePruning {
+    pub tree: Arc<PartitionTree>,
+    /// Over [left][the partitioned table's columns]. The arms or the join test them again.
+    pub conjuncts: Vec<Expr>,
+    /// The width of the left row; zero outside a lookup join.
+    pub left_width: usize,
+    /// The position of each partition's arm. The optimizer has pruned those without one.
+    pub arms: HashMap<Oid, usize>,
+}
+
+impl RuntimePruning {
+    /// The positions of the arms that can have rows for `left`.
+    pub fn arms_for(&self, left: &[Datum], eval: &EvalContext<'_>) -> Vec<usize> {
+        let leaves = self.tree.leaves_for(&self.conjuncts, self.left_width, left, eval);
+        leaves.iter().filter_map(|leaf| self.arms.get(&leaf.oid).copied()).collect()
+    }
+}
+
 impl Node {
     /// The nodes directly below.
     pub fn inputs(&self) -> Vec<&Arc<Node>> {
@@ -344,6 +379,7 @@ impl Node {
             Op::Sort(sort) => vec![&sort.input],
             Op::Limit(limit) => vec![&limit.input],
             Op::Append(inputs) => inputs.iter().collect(),
+            Op::DynamicAppend(append) => append.arms.iter().collect(),
             Op::SetOp { left, right, .. } => vec![left, right],
             Op::With { queries, body } => {
                 queries.iter().map(|query| &query.node).chain([body]).collect()

@@ -86,7 +86,8 @@ impl Node {
             | Op::With { .. }
             | Op::WithRef { .. }
             | Op::Recursion(_)
-            | Op::Lock(_) => return None,
+            | Op::Lock(_)
+            | Op::DynamicAppend(_) => return None,
         })
     }
 }

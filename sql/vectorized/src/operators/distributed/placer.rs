@@ -85,7 +85,11 @@ impl<'a> Placer<'a> {
                 _ if depth == DEPTH_MAX => continue,
                 Op::Join(join) => join.method == JoinMethod::Lookup,
                 Op::Apply(apply) => !is_shared_subquery(apply),
-                Op::Exchange(_) | Op::With { .. } | Op::Lock(_) | Op::Recursion(_) => continue,
+                Op::Exchange(_)
+                | Op::With { .. }
+                | Op::Lock(_)
+                | Op::Recursion(_)
+                | Op::DynamicAppend(_) => continue,
                 _ => false,
             };
             let inputs = node.inputs().into_iter().enumerate();
