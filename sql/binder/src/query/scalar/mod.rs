@@ -312,25 +312,28 @@ fn bind_between(
     symmetric: bool,
     at: Option<u32>,
 ) -> Result<Expr> {
-    let mut operand = |ast| collated(binder, |b| comparand(b, ast));
-    let (arg, low, high) = (operand(arg)?, operand(low)?, operand(high)?);
+    let operand = |binder: &mut Binder<'_>, ast: &Ast| collated(binder, |b| comparand(b, ast));
+    let (arg, low) = (operand(binder, arg)?, operand(binder, low)?);
+    let compare =
+        |binder: &Binder<'_>, op, (bound, collation): &(Expr, Collation)| -> Result<Expr> {
+            let resolver = &binder.resolver;
+            let mut test =
+                resolver.compare(op, resolver.repeat(&arg.0)?, resolver.repeat(bound)?, at)?;
+            apply_collation(binder, &mut test, &arg.1.clone().merge(collation.clone()))?;
+            Ok(test)
+        };
     let (to_low, to_high) = if negated { ("<", ">") } else { (">=", "<=") };
     refuse_operator_for(binder, to_low, &arg.0, &low.0)?;
+    // This gives a parameter its type before the upper bound is bound, as in `BETWEEN $1 AND $1 + 9`.
+    let from_low = compare(binder, Comparison::Ge, &low)?;
+    let high = operand(binder, high)?;
     refuse_operator_for(binder, to_high, &arg.0, &high.0)?;
-    let resolver = &binder.resolver;
-    let compare = |op, (bound, collation): &(Expr, Collation)| -> Result<Expr> {
-        let mut test =
-            resolver.compare(op, resolver.repeat(&arg.0)?, resolver.repeat(bound)?, at)?;
-        apply_collation(binder, &mut test, &arg.1.clone().merge(collation.clone()))?;
-        Ok(test)
-    };
-    let within = |low, high| -> Result<Expr> {
-        resolver.and(vec![compare(Comparison::Ge, low)?, compare(Comparison::Le, high)?])
-    };
-    let mut result = within(&low, &high)?;
+    let mut result =
+        binder.resolver.and(vec![from_low, compare(binder, Comparison::Le, &high)?])?;
     if symmetric {
-        let other = within(&high, &low)?;
-        result = binder.resolver.or(vec![result, other])?;
+        let swapped =
+            vec![compare(binder, Comparison::Ge, &high)?, compare(binder, Comparison::Le, &low)?];
+        result = binder.resolver.or(vec![result, binder.resolver.and(swapped)?])?;
     }
     if negated {
         // As good as `a < low OR a > high`: keys can use neither, and NULLs agree.
