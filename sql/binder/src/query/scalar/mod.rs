@@ -11,6 +11,7 @@ pub(super) mod equality;
 mod exists;
 pub(super) mod hypothetical;
 pub(crate) mod inline;
+mod key_subqueries;
 pub(super) mod log_positions;
 mod parent_rows;
 pub(crate) mod routine_call;

@@ -3,12 +3,12 @@
 use super::collation::{apply_collation, collated, field_collation};
 use super::defined_operators::{refuse_defined_operator, refuse_implied_operators};
 use super::exists::for_exists;
+use super::key_subqueries::key_subqueries;
 use super::{bind_expr, row_fields};
 use crate::planned::query_plan;
 use crate::query::bind_query;
 use crate::scope::{PendingSubquery, Placeholder, placeholders};
 use crate::state::Binder;
-use catalog::IndexState;
 use datum::{ColumnType, SqlType};
 use expr::{BoolTest, Comparison, Expr, Position, Resolver};
 use plan::{ApplyKind, Collation, Field, Rel, RelNode};
@@ -164,49 +164,30 @@ fn bind_subquery(binder: &mut Binder<'_>, query: &Query) -> Result<Rel> {
     Ok(collated(binder, |b| b.deeper(|b| bind_query(b, query)))?.0)
 }
 
-/// What `predicate`, a WHERE clause, compares the first columns of keys with: subqueries in it that depend on no row
-/// run first, and are parameters from now on.
+/// What `predicate`, a WHERE clause, compares keys with: subqueries in it that depend on no row run first, and are parameters
+/// from now on.
 pub(crate) fn compute_first(binder: &mut Binder<'_>, predicate: &mut Expr) {
     let is_outermost = binder.levels.len() == 1 && binder.view_depth == 0;
     if !is_outermost || binder.level().subqueries.is_empty() {
         return;
     }
     let all = placeholders(predicate);
-    let mut conjuncts = std::mem::replace(predicate, Expr::bool(true)).into_conjuncts();
-    for conjunct in &mut conjuncts {
-        let (left, right) = match (&*conjunct, conjunct.as_comparison()) {
-            (Expr::AnyAll { left, array, all: false, .. }, _) => (&**left, &**array),
-            (_, Some((_, left, right))) => (left, right),
-            (_, None) => continue,
-        };
-        let is_key = |e: &Expr| match e {
-            Expr::Column { index, .. } => leads_a_key(binder, *index),
-            Expr::Call { func, .. } => func.def.name == "tid_with_version",
-            _ => false,
-        };
-        let value = match (is_key(left), is_key(right)) {
-            (true, false) => right,
-            (false, true) => left,
-            _ => continue,
-        };
-        let (asked, columns) = (placeholders(value), value.columns());
-        let ([wanted @ Placeholder::Subquery(number, 0)], [_]) = (&*asked, &*columns) else {
-            continue;
-        };
-        let (wanted, number) = (*wanted, *number);
-        if all.iter().filter(|found| **found == wanted).count() > 1 {
-            continue;
+    let mut params = HashMap::new();
+    for number in key_subqueries(binder, predicate) {
+        let is_it = |found: &&Placeholder| **found == Placeholder::Subquery(number, 0);
+        if all.iter().filter(is_it).count() == 1 {
+            params.extend(run_first(binder, number).map(|param| (number, param)));
         }
-        let Some(param) = run_first(binder, number) else { continue };
-        conjunct.transform(&mut |part| {
-            if let Expr::Column { index, .. } = part
-                && Placeholder::of(*index) == Some(wanted)
-            {
-                *part = param.clone();
-            }
-        });
     }
-    *predicate = Expr::conjunction(conjuncts);
+    predicate.transform(&mut |part| {
+        if let Expr::Column { index, .. } = part
+            && let Some(Placeholder::Subquery(number, 0)) = Placeholder::of(*index)
+            && let Some(param) = params.get(&number)
+        {
+            *part = param.clone();
+        }
+    });
+    *predicate = Expr::conjunction(std::mem::replace(predicate, Expr::bool(true)).into_conjuncts());
 }
 
 /// The same for a policy or a sort key, and any column: `owner = (SELECT ...)` becomes a condition that a scan can test.
@@ -234,25 +215,6 @@ pub(crate) fn compute_operands_first(binder: &mut Binder<'_>, policy: &mut Expr)
             *part = param.clone();
         }
     });
-}
-
-/// Whether rows may be found by the level's column `index`.
-fn leads_a_key(binder: &Binder<'_>, index: usize) -> bool {
-    let is_it = |e: &Expr| matches!(e, Expr::Column { index: own, .. } if *own == index);
-    let level = binder.levels.last();
-    let mut columns = level.into_iter().flat_map(|level| &level.scope.columns);
-    let origin = columns.find(|column| is_it(&column.expr)).and_then(|column| column.origin);
-    let Some((oid, ordinal)) = origin else { return false };
-    let Some(table) = binder.context.catalog.table(oid) else { return false };
-    let leads = |ordinals: Vec<usize>| ordinals.first() == Some(&ordinal);
-    let mut indexes =
-        table.secondary_indexes().filter(|i| i.state == IndexState::Public && i.is_ordered());
-    leads(table.row_key_ordinals())
-        || table
-            .partition_key_parts()
-            .iter()
-            .any(|part| part.columns().contains(&table.columns[ordinal].id))
-        || indexes.any(|i| i.predicate.is_none() && leads(table.index_ordinals(i)))
 }
 
 /// The value of a scalar or ARRAY subquery as a parameter; `None` if it depends on the row or on a CTE.
