@@ -10,7 +10,7 @@ use crate::partitions::PartitionTree;
 use catalog::snapshot::partitions::{PartitionMap, RangePartition};
 use catalog::{Oid, TableDescriptor};
 use datum::{Datum, SqlType, TextOrder};
-use expr::{Comparison, EvalContext, Expr};
+use expr::{Comparison, EvalContext, Expr, RowPair};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::schema::PartitionStrategy;
@@ -126,6 +126,7 @@ impl Level<'_> {
         };
         let Some((op, left, right, order)) = condition.as_collated_comparison() else {
             return match condition {
+                Expr::RowCompare { op, pairs } => Some(self.of_rows(*op, pairs)),
                 // A record also IS NULL if all its fields are.
                 Expr::IsNull { arg, negated: false } if !arg.sql_type().is_record() => {
                     equal(arg, Datum::Null)
@@ -134,6 +135,31 @@ impl Level<'_> {
                 _ => equal(condition, Datum::Bool(true)),
             };
         };
+        self.compared(op, left, right, order)
+    }
+
+    /// An equality holds for each field. An order implies the same of the first fields, or that they are equal.
+    fn of_rows(&self, op: Comparison, pairs: &[RowPair]) -> Vec<Term> {
+        let (op, count) = match op {
+            Comparison::Eq => (op, pairs.len()),
+            Comparison::Lt | Comparison::Le => (Comparison::Le, 1),
+            Comparison::Gt | Comparison::Ge => (Comparison::Ge, 1),
+            Comparison::Ne => (op, 0),
+        };
+        let of_pair = |pair: &RowPair| {
+            let order = pair.less.as_ref().unwrap_or(&pair.equal).order.as_ref();
+            self.compared(op, &pair.left, &pair.right, order)
+        };
+        pairs.iter().take(count).filter_map(of_pair).flatten().collect()
+    }
+
+    fn compared(
+        &self,
+        op: Comparison,
+        left: &Expr,
+        right: &Expr,
+        order: Option<&TextOrder>,
+    ) -> Option<Vec<Term>> {
         let (part, op, value) = match self.part(left) {
             Some(part) => (part, op, right),
             None => (self.part(right)?, op.swapped(), left),
