@@ -7,7 +7,6 @@ use crate::context::BindContext;
 use catalog::TableDescriptor;
 use datum::TypeContext;
 use expr::{EvalContext, Expr, NoSession};
-use plan::conditions::has_switch;
 use plan::optimize::{Choice, Environment, Options, Unknown};
 use plan::physical::Estimate;
 use plan::{Access, OltpPlan, Rel, RelNode, RowLock, SortKey};
@@ -200,9 +199,7 @@ fn table_plan(
     let is_sorted = choice.sorted == order.len();
     let has_partial_index = table.secondary_indexes().any(|index| !index.is_plain());
     // Rows are locked in the order in which they are found, so a locking statement keeps one access.
-    let is_contested =
-        choice.is_contested || (!choice.access.is_point() && parts.filter.is_some_and(has_switch));
-    let is_settled = !is_contested || (parts.lock.is_some() && !has_partial_index);
+    let is_settled = !choice.is_contested || (parts.lock.is_some() && !has_partial_index);
     if !is_settled || !(is_sorted || choice.is_total_order) {
         return None;
     }

@@ -2,8 +2,8 @@
 
 use datum::{Datum, SqlType, TypeContext, memcmp};
 use expr::{
-    BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes, Position,
-    Resolver,
+    BoolTest, BoundCast, CoercionContext, Comparison, EvalContext, Expr, NoSession, ParamTypes,
+    Position, Resolver,
 };
 use plan::conditions::{is_null_with, is_scalar, reads};
 use plan::keys::{encode_alike, key_column, widened};
@@ -68,6 +68,20 @@ pub(crate) fn equal_dates(condition: &Expr) -> Option<Expr> {
         Arc::new(BoundCast::find(time.ty(), &SqlType::Date.into(), CoercionContext::Assignment)?);
     let day = Expr::Cast { cast, arg: Box::new(time.clone()), position: Position::default() };
     comparison(Comparison::Eq, date.clone(), day).ok()
+}
+
+/// The `x` of `x = true` or `x IS TRUE`, which holds for the same rows. `None` for `column = true`, which bounds a key as it is.
+pub(crate) fn asserted(condition: &Expr) -> Option<&Expr> {
+    let is_true = |expr: &Expr| expr.as_const() == Some(&Datum::Bool(true));
+    match (condition, condition.as_comparison()) {
+        (Expr::IsBool { arg, test: BoolTest::True, negated: false }, _) => Some(arg),
+        (_, Some((Comparison::Eq, inner, value) | (Comparison::Eq, value, inner)))
+            if is_true(value) && !matches!(inner, Expr::Column { .. }) =>
+        {
+            Some(inner)
+        }
+        _ => None,
+    }
 }
 
 /// `left <op> right`.

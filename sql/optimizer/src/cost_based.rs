@@ -6,8 +6,10 @@ use crate::estimate::Estimator;
 use crate::logical::{Columns, Scan};
 use crate::read;
 use crate::steps::{as_written, cheapest};
+use crate::switches::Decider;
 use catalog::TableDescriptor;
 use expr::Expr;
+use plan::conditions::has_switch;
 use plan::optimize::{Choice, Environment, Optimizer, Plans};
 use plan::physical::{Estimate, Node};
 use plan::{Access, Rel, SortKey};
@@ -44,7 +46,8 @@ impl Optimizer for CostBased {
         let may_be_computed = table.secondary_indexes().any(|index| !index.expressions.is_empty());
         let has_rivals = best.rivals > 0
             || ((may_be_partial || may_be_computed) && !scan.conjuncts.is_empty())
-            || (may_be_computed && !order.is_empty());
+            || (may_be_computed && !order.is_empty())
+            || scan.conjuncts.iter().any(has_switch);
         Choice {
             filter: best.filter(&scan),
             estimate: best.estimate,
@@ -53,6 +56,10 @@ impl Optimizer for CostBased {
             is_contested: has_rivals && !best.path.access.is_point(),
             access: best.path.access,
         }
+    }
+
+    fn decided(&self, condition: &Expr, env: Environment<'_>) -> Vec<Expr> {
+        Decider::new(env.eval).conjuncts(condition.clone().into_conjuncts())
     }
 
     fn estimate_access(

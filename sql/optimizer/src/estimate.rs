@@ -7,6 +7,7 @@ mod groups;
 mod searches;
 
 use crate::access::terms::as_pattern;
+use crate::conditions::asserted;
 use crate::logical::{Col, Columns, Query, Scan};
 use catalog::TableDescriptor;
 use catalog::statistics::{ColumnStatistics, TableStatistics};
@@ -203,6 +204,7 @@ impl<'a> Estimator<'a> {
         let negated = |share: f64, negated: bool| if negated { 1.0 - share } else { share };
         match condition {
             _ if !reads(condition, is_local) => 1.0,
+            _ if let Some(inner) = asserted(condition) => of(inner),
             Expr::And(all) => self.selectivity(all, is_local),
             Expr::Or(all) => {
                 let seen = all.len().min(ITEMS_MAX);

@@ -10,7 +10,7 @@ use crate::decorrelate;
 use crate::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
-use crate::switches::{self, Switch};
+use crate::switches::Decider;
 use datum::SqlType;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Volatility};
@@ -20,7 +20,6 @@ use plan::{
     AggregateCall, ApplyKind, CteId, Field, JoinKind, ProjectItem, Rel, RelNode, RowSource,
     SortKey, WindowCall,
 };
-use std::cell::RefCell;
 use std::sync::Arc;
 use syntax::Result;
 use syntax::options::SetOperator;
@@ -43,12 +42,12 @@ pub(crate) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Res
         subqueries: 0,
         joined,
         has_joined_all: true,
-        switches: RefCell::default(),
+        decider: Decider::new(eval),
         eval,
     };
     let root = importer.rel(rel)?;
     let (fields, columns, switches) =
-        (rel.fields.clone(), importer.columns, importer.switches.into_inner());
+        (rel.fields.clone(), importer.columns, importer.decider.into_switches());
     Ok(importer.has_joined_all.then(|| Query {
         root,
         subqueries: importer.subqueries,
@@ -70,7 +69,7 @@ struct Importer<'a> {
     subqueries: usize,
     joined: &'a [usize],
     has_joined_all: bool,
-    switches: RefCell<Vec<Switch>>,
+    decider: Decider<'a>,
     eval: &'a EvalContext<'a>,
 }
 
@@ -118,7 +117,7 @@ impl Importer<'_> {
             }
             RelNode::Filter { input, predicate } => {
                 let Output { tree, exprs } = self.rel(input)?;
-                let conjuncts = conjuncts_of(self.translated(predicate, &exprs));
+                let conjuncts = self.conjuncts(predicate, &exprs);
                 (Logical::Filter { input: tree, conjuncts }, exprs)
             }
             RelNode::Barrier { input } => {
@@ -165,6 +164,7 @@ impl Importer<'_> {
             RelNode::Sort { input, keys } => {
                 let Output { tree, exprs } = self.rel(input)?;
                 let mut keys = self.sort_keys(keys, &exprs);
+                keys.iter_mut().for_each(|key| self.decider.all_parts(&mut key.expr));
                 keys.retain(|key| tree.is_read_by(&key.expr) || key.expr.is_volatile());
                 if keys.is_empty() {
                     return Ok(Output { tree, exprs });
@@ -351,7 +351,7 @@ impl Importer<'_> {
         }
         let (width, mut exprs) = (left.exprs.len(), left.exprs);
         exprs.extend(right.exprs);
-        on.extend(filter.into_iter().flat_map(|e| conjuncts_of(self.translated(e, &exprs))));
+        on.extend(filter.into_iter().flat_map(|e| self.conjuncts(e, &exprs)));
         let (left, right) = (left.tree, right.tree);
         let own = left.own.start..right.own.end;
         let (first, second, kind) = match kind {
@@ -507,6 +507,12 @@ impl Importer<'_> {
         Ok(self.combined(rel, |cols| Logical::Lock(Lock { input, cols, sources, query, outer })))
     }
 
+    /// The conditions that a row must meet for `predicate`, as this execution's parameters leave them.
+    fn conjuncts(&self, predicate: &Expr, row: &[Expr]) -> Vec<Expr> {
+        let conjuncts = self.decider.conjuncts(self.translated(predicate, row).into_conjuncts());
+        conjuncts.into_iter().flat_map(conjuncts_of).collect()
+    }
+
     fn sort_keys(&self, keys: &[SortKey], row: &[Expr]) -> Vec<SortKey> {
         let mut keys = keys.to_vec();
         self.translate_all(keys.iter_mut().map(|key| &mut key.expr), row);
@@ -527,7 +533,7 @@ impl Importer<'_> {
                 Expr::OuterColumn { depth, index, .. } => {
                     *part = self.outer[self.outer.len() - 1 - *depth][*index].clone();
                 }
-                Expr::Or(_) => switches::decide(part, self.eval, &mut self.switches.borrow_mut()),
+                Expr::Or(_) => self.decider.junction(part),
                 _ => fold(part, self.eval),
             });
         }

@@ -1,50 +1,158 @@
-//! Optional conditions, as in `WHERE $1 IS NULL OR user_id = $1`.
+//! Optional conditions and orders, as applications write them to have one statement for a whole search form.
 //!
-//! No index answers such an OR for all values. So a branch that reads only parameters is decided while planning, and the
+//! ```text
+//! $1 IS NULL OR user_id = $1        CASE WHEN $1 THEN user_id = $2 ELSE true END
+//! user_id = coalesce($1, user_id)   ORDER BY CASE WHEN $1 = 'new' THEN created END
+//! ```
+//!
+//! No index answers these for all values. So a part that reads only parameters and constants is decided while planning, and the
 //! plan is kept together with that [`Switch`]: it serves only the executions that decide it the same way.
 
-use datum::Datum;
-use expr::{EvalContext, Expr};
-use plan::conditions::is_switch;
+use datum::{ColumnType, Datum, memcmp};
+use expr::{Comparison, EvalContext, Expr};
+use plan::conditions::{is_switch, reads};
+use plan::keys::key_column;
+use std::cell::RefCell;
 
 /// A condition on parameters, and what it was when the query was planned.
 pub(crate) struct Switch {
     condition: Expr,
-    value: bool,
+    /// `None` for NULL.
+    value: Option<bool>,
 }
 
 impl Switch {
     pub fn holds(&self, eval: &EvalContext<'_>) -> bool {
-        value(&self.condition, eval) == Some(self.value)
+        self.condition.eval(&[], eval).is_ok_and(|own| own.as_bool() == self.value)
     }
 }
 
-/// Removes the branches of an OR that the parameters decide, and adds them to `switches`.
-pub(crate) fn decide(expr: &mut Expr, eval: &EvalContext<'_>, switches: &mut Vec<Switch>) {
-    let Expr::Or(branches) = expr else { return };
-    let (mut open, mut is_true) = (Vec::new(), false);
-    for branch in std::mem::take(branches) {
-        match is_switch(&branch).then(|| value(&branch, eval)).flatten() {
-            Some(value) => {
-                is_true |= value;
-                switches.push(Switch { condition: branch, value });
-            }
-            None => open.push(branch),
+/// Simplifies expressions for one execution, and collects the switches on which that depends.
+pub(crate) struct Decider<'a> {
+    eval: &'a EvalContext<'a>,
+    switches: RefCell<Vec<Switch>>,
+}
+
+impl<'a> Decider<'a> {
+    pub fn new(eval: &'a EvalContext<'a>) -> Self {
+        Self { eval, switches: RefCell::default() }
+    }
+
+    pub fn into_switches(self) -> Vec<Switch> {
+        self.switches.into_inner()
+    }
+
+    /// What is left of the conditions that a row must meet.
+    pub fn conjuncts(&self, mut conjuncts: Vec<Expr>) -> Vec<Expr> {
+        conjuncts.iter_mut().for_each(|conjunct| self.conjunct(conjunct));
+        conjuncts.into_iter().flat_map(Expr::into_conjuncts).collect()
+    }
+
+    fn conjunct(&self, conjunct: &mut Expr) {
+        self.all_parts(conjunct);
+        // This is what a NULL leaves of `a = coalesce($1, a)`. The estimate would take it to be selective.
+        if let Some((Comparison::Eq, a, b)) = conjunct.as_comparison()
+            && a == b
+            && key_column(a).is_some()
+            && memcmp::is_indexable(a.sql_type())
+            && !a.sql_type().is_record()
+        {
+            *conjunct = Expr::IsNull { arg: Box::new(a.clone()), negated: true };
         }
     }
-    // Branches with effects must still run.
-    if is_true && open.iter().any(Expr::is_volatile) {
-        open.push(Expr::bool(true));
-    } else if is_true {
-        open = vec![Expr::bool(true)];
+
+    /// For conditions and sort keys. In a select list this would only multiply the plans.
+    pub fn all_parts(&self, expr: &mut Expr) {
+        expr.transform(&mut |part| match part {
+            Expr::Or(_) | Expr::And(_) => self.junction(part),
+            Expr::Case { .. } if reads(part, |_| true) => self.case(part),
+            Expr::Coalesce { .. } if reads(part, |_| true) => self.coalesce(part),
+            _ => {}
+        });
     }
-    *expr = match open.len() {
-        0 | 1 => open.pop().unwrap_or_else(|| Expr::bool(false)),
-        _ => Expr::Or(open),
-    };
+
+    /// Removes the branches of an OR, or the terms of an AND, that the parameters decide.
+    pub fn junction(&self, expr: &mut Expr) {
+        let (parts, decisive) = match expr {
+            Expr::Or(parts) => (std::mem::take(parts), true),
+            Expr::And(parts) => (std::mem::take(parts), false),
+            _ => return,
+        };
+        let (mut open, mut is_decided) = (Vec::new(), false);
+        for part in parts {
+            match self.value(&part).and_then(|value| value.as_bool()) {
+                Some(value) => {
+                    is_decided |= value == decisive;
+                    self.rely_on(part, Some(value));
+                }
+                None => open.push(part),
+            }
+        }
+        // Parts with effects must still run.
+        if is_decided && open.iter().any(Expr::is_volatile) {
+            open.push(Expr::bool(decisive));
+        } else if is_decided {
+            open = vec![Expr::bool(decisive)];
+        }
+        *expr = match open.len() {
+            0 | 1 => open.pop().unwrap_or_else(|| Expr::bool(!decisive)),
+            _ if decisive => Expr::Or(open),
+            _ => Expr::And(open),
+        };
+    }
+
+    fn case(&self, expr: &mut Expr) {
+        let Expr::Case { branches, otherwise, ty } = expr else { return };
+        for (when, then) in std::mem::take(branches) {
+            let Some(value) = self.value(&when).map(|value| value.as_bool()) else {
+                branches.push((when, then));
+                continue;
+            };
+            self.rely_on(when, value);
+            if value == Some(true) {
+                *otherwise = Some(Box::new(then));
+                break;
+            }
+        }
+        if branches.is_empty() {
+            let only = otherwise.take().map_or_else(|| Expr::null(ty.clone()), |only| *only);
+            *expr = as_type(only, ty.clone());
+        }
+    }
+
+    fn coalesce(&self, expr: &mut Expr) {
+        let Expr::Coalesce { args, ty } = expr else { return };
+        // A record also IS NULL if all its fields are.
+        while args.len() > 1
+            && !ty.ty.is_record()
+            && let Some(value) = self.value(&args[0])
+        {
+            let is_null = Expr::IsNull { arg: Box::new(args[0].clone()), negated: false };
+            self.rely_on(is_null, Some(value.is_null()));
+            if value.is_null() {
+                args.remove(0);
+            } else {
+                args.truncate(1);
+            }
+        }
+        if let [only] = &args[..] {
+            *expr = as_type(only.clone(), ty.clone());
+        }
+    }
+
+    /// `None` if it is no switch, or fails.
+    fn value(&self, expr: &Expr) -> Option<Datum> {
+        is_switch(expr).then(|| expr.eval(&[], self.eval).ok()).flatten()
+    }
+
+    fn rely_on(&self, condition: Expr, value: Option<bool>) {
+        if condition.as_const().is_none() {
+            self.switches.borrow_mut().push(Switch { condition, value });
+        }
+    }
 }
 
-/// `None` if it is NULL or fails.
-fn value(condition: &Expr, eval: &EvalContext<'_>) -> Option<bool> {
-    condition.eval(&[], eval).ok().as_ref().and_then(Datum::as_bool)
+/// `expr` in the place of one with the type `ty`, which may be another label for the same values.
+fn as_type(expr: Expr, ty: ColumnType) -> Expr {
+    if *expr.sql_type() == ty.ty { expr } else { Expr::Coalesce { args: vec![expr], ty } }
 }

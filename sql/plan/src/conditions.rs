@@ -85,27 +85,40 @@ fn plain(expr: &Expr) -> Expr {
     plain
 }
 
-/// Whether `condition` has an OR that parameters can decide.
+/// Whether `condition` has an OR, a CASE or a COALESCE that parameters can decide.
 pub fn has_switch(condition: &Expr) -> bool {
-    condition.any(&mut |part| matches!(part, Expr::Or(branches) if branches.iter().any(is_switch)))
+    let decides = |branch: &Expr| match branch {
+        Expr::And(terms) => terms.iter().any(is_switch),
+        other => is_switch(other),
+    };
+    condition.any(&mut |part| match part {
+        Expr::Or(branches) => branches.iter().any(decides),
+        Expr::Case { branches, .. } => branches.iter().any(|(when, _)| is_switch(when)),
+        Expr::Coalesce { args, .. } => args.first().is_some_and(is_switch) && reads(part, |_| true),
+        _ => false,
+    })
 }
 
-/// A null test or comparison of parameters and constants, or a boolean parameter: cheap enough for every execution.
-pub fn is_switch(branch: &Expr) -> bool {
-    let is_other = |part: &Expr| {
-        let is_plain = matches!(
-            part,
-            Expr::Param { .. }
-                | Expr::Const(..)
-                | Expr::Cast { .. }
-                | Expr::IsNull { .. }
-                | Expr::Not(_)
-        );
-        !is_plain && part.as_comparison().is_none()
+/// Null tests, comparisons and lengths of parameters and constants: cheap enough for every execution.
+pub fn is_switch(expr: &Expr) -> bool {
+    let is_other = |part: &Expr| match part {
+        Expr::Param { .. }
+        | Expr::Const(..)
+        | Expr::Cast { .. }
+        | Expr::IsNull { .. }
+        | Expr::IsBool { .. }
+        | Expr::Coalesce { .. }
+        | Expr::NullIf { .. }
+        | Expr::Not(_) => false,
+        Expr::Call { func, .. } if func.routine.is_none() => {
+            let is_length = matches!(func.def.name, "cardinality" | "array_length" | "length");
+            !is_length && part.as_comparison().is_none()
+        }
+        _ => true,
     };
-    !branch.any(&mut |part| is_other(part))
-        && branch.any(&mut |part| matches!(part, Expr::Param { .. }))
-        && branch.volatility() != Volatility::Volatile
+    !expr.any(&mut |part| is_other(part))
+        && expr.volatility() != Volatility::Volatile
+        && !expr.calls_routine()
 }
 
 /// Whether `condition` reveals nothing of the columns for which `is_secret` holds, except through its result.

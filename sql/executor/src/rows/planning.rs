@@ -92,8 +92,10 @@ pub(crate) fn choose_access(
     condition: Option<&Expr>,
     ctx: &ExecContext,
 ) -> Choice {
-    let conjuncts = condition.cloned().map(Expr::into_conjuncts).unwrap_or_default();
-    in_environment(ctx, |optimizer, env| optimizer.choose_access(table, conjuncts, &[], env))
+    in_environment(ctx, |optimizer, env| {
+        let conjuncts = condition.map(|own| optimizer.decided(own, env)).unwrap_or_default();
+        optimizer.choose_access(table, conjuncts, &[], env)
+    })
 }
 
 /// An access that is already chosen as a node, for EXPLAIN.

@@ -3,6 +3,7 @@
 //! Columns below [`FOREIGN`] are the table's, by ordinal. Higher ones are values from elsewhere: the left row of a
 //! lookup join, or an outer query.
 
+use crate::conditions::asserted;
 use catalog::TableDescriptor;
 use datum::{Collator, SqlType, TextOrder};
 use expr::{Comparison, Expr};
@@ -57,6 +58,7 @@ impl Finder<'_> {
         match condition {
             Expr::And(all) => all.iter().for_each(|term| self.add(term, at, false)),
             Expr::Or(branches) => self.add_or(branches, at, is_exact),
+            _ if let Some(inner) = asserted(condition) => self.add(inner, at, is_exact),
             Expr::Column { .. } if self.is_column(condition) => {
                 self.part(KeyPart::Equal(Expr::bool(true)), at, is_exact);
             }
