@@ -1,4 +1,4 @@
-"""Fifty kinds of ordinary work, from one client: what object mappers, job queues and workflow engines send."""
+"""Ordinary work from one client: what object mappers, job queues and workflow engines send."""
 
 import hashlib
 import itertools
@@ -12,6 +12,8 @@ import settings
 from servers import HERE, Pair, Server, database
 
 PROTOCOLS = {"prepared": True, "as text": False}
+# Fifteen more kinds check that what was tuned on the first fifty carries over.
+KINDS = {"Everyday work": "everyday_queries.sql", "More everyday work": "everyday_more_queries.sql"}
 # Time ratios: the geometric mean, and the worst kind of work.
 GOALS = (1.0, 3.0)
 ITEMS = settings.EVERYDAY_ROWS
@@ -23,11 +25,11 @@ DAYS = 365
 
 
 def run(servers: Pair[Server]) -> None:
-    asked, drawn = queries.read("everyday_queries.sql"), parameters()
+    drawn = parameters()
     with database(servers, f"everyday_{ITEMS}", load) as loaded:
-        for protocol, prepared in PROTOCOLS.items():
-            title = f"Everyday work, {protocol}"
-            report.summary(title, queries.measure(title, loaded, asked, drawn, prepared), goals=GOALS)
+        for (kinds, file), (protocol, prepared) in itertools.product(KINDS.items(), PROTOCOLS.items()):
+            title = f"{kinds}, {protocol}"
+            report.summary(title, queries.measure(title, loaded, queries.read(file), drawn, prepared), goals=GOALS)
 
 
 def load(servers: Pair[Server]) -> None:
