@@ -243,6 +243,7 @@ fn may_be_volatile(node: &Node) -> bool {
         Op::Limit(_)
         | Op::Append(_)
         | Op::DynamicAppend(_)
+        | Op::Keyed { .. }
         | Op::SetOp { .. }
         | Op::Virtual { .. }
         | Op::Apply(_) => false,

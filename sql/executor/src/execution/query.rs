@@ -24,8 +24,8 @@ pub struct QueryContext {
     pub(crate) shared_scan: Option<Arc<SharedScan>>,
     /// In a subquery: what was read ahead for it.
     pub(crate) prefetched: Option<Arc<Prefetched>>,
-    /// On the right side of a lookup join with a union: the left rows, from which its reads compute their keys.
-    pub(crate) lookup_rows: Option<Arc<[Row]>>,
+    /// Below `Op::Keyed`: the rows from which its first reads compute their keys.
+    pub(crate) key_rows: Option<Arc<[Row]>>,
     /// Below a merge: how many of its arms hold a page of rows at once.
     pub(crate) open_reads: usize,
     /// In the part of a distributed plan that workers run.
@@ -43,7 +43,7 @@ impl QueryContext {
             cursor: None,
             shared_scan: None,
             prefetched: None,
-            lookup_rows: None,
+            key_rows: None,
             open_reads: 1,
             fragment: None,
         }
@@ -88,7 +88,7 @@ impl QueryContext {
     }
 
     pub(crate) fn looking_up(&self, rows: Arc<[Row]>) -> Self {
-        Self { lookup_rows: Some(rows), ..self.clone() }
+        Self { key_rows: Some(rows), ..self.clone() }
     }
 
     pub(crate) fn within(&self, with: Option<Arc<Frame>>) -> Self {

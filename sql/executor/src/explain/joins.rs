@@ -23,10 +23,11 @@ impl Describer<'_> {
                 let described = self.read(read, self.run(&join.right), &left.columns);
                 self.finish(&join.right, described)
             }
-            None if join.method == JoinMethod::Lookup => {
-                let enclosing = std::mem::replace(&mut self.lookup_row, left.columns.clone());
-                let right = self.node(&join.right)?;
-                self.lookup_row = enclosing;
+            None if let Op::Keyed { input, keys } = &join.right.op => {
+                let key_row = keys.iter().map(|at| left.columns[*at].clone()).collect();
+                let enclosing = std::mem::replace(&mut self.key_row, key_row);
+                let right = self.node(input)?;
+                self.key_row = enclosing;
                 right
             }
             None => self.node(&join.right)?,

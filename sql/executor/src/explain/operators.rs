@@ -30,8 +30,8 @@ pub(super) struct Describer<'a> {
     pub qualifies: bool,
     /// The text of the correlation variables in scope.
     pub variables: Columns,
-    /// On the right side of a lookup join with a union: the text of the left row's columns.
-    pub lookup_row: Columns,
+    /// Below `Op::Keyed`: the text of the columns of its key rows.
+    pub key_row: Columns,
     /// The recursive queries whose step is being described.
     pub recursions: Vec<CteId>,
     /// The names of the WITH queries that have been read so far.
@@ -57,7 +57,7 @@ impl<'a> Describer<'a> {
             verbose,
             qualifies: verbose,
             variables: Vec::new(),
-            lookup_row: Vec::new(),
+            key_row: Vec::new(),
             recursions: Vec::new(),
             with_names: HashMap::new(),
             aliases: HashMap::new(),
@@ -129,7 +129,7 @@ impl<'a> Describer<'a> {
 
     fn operator(&mut self, node: &Arc<Node>) -> SqlResult<Described> {
         match &node.op {
-            Op::Read(read) => Ok(self.read(read, self.run(node), &self.lookup_row.clone())),
+            Op::Read(read) => Ok(self.read(read, self.run(node), &self.key_row.clone())),
             Op::Virtual { table, key, .. } => {
                 let Described { entry, columns } = self.system_table(table.0.name, &node.fields);
                 let key = key.iter().map(|key| table.0.columns[key.ordinal].name.to_owned());
@@ -173,6 +173,7 @@ impl<'a> Describer<'a> {
             Op::DistinctOn { input, .. } => self.over(input, "Unique", |_, entry, _| entry),
             Op::Lock(lock) => self.over(&lock.input, "LockRows", |_, entry, _| entry),
             Op::Append(inputs) => self.append("Append", inputs),
+            Op::Keyed { input, .. } => self.node(input),
             Op::DynamicAppend(append) => self.dynamic_append(append),
             Op::SetOp { intersect, all, left, right } => self.set_op(*intersect, *all, left, right),
             Op::With { queries, body } => self.with(queries, body),

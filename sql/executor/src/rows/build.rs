@@ -50,6 +50,7 @@ fn operator(node: &Arc<Node>, demand: Demand) -> Box<dyn Operator> {
         Op::DistinctOn { input, keys } => Box::new(sets::DistinctOn::new(whole(input), keys)),
         Op::Append(arms) => Box::new(streaming::Append::new(arms, demand)),
         Op::DynamicAppend(plan) => Box::new(dynamic_append::DynamicAppend::new(plan, demand)),
+        Op::Keyed { input, .. } => operator(input, demand),
         Op::SetOp { intersect, all, left, right } => {
             Box::new(sets::SetOp::new(*intersect, *all, whole(left), whole(right)))
         }

@@ -12,7 +12,7 @@ use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Beyond so many copies of each left row, further arms look up all left rows.
+/// Beyond so many copies of each key row, further arms look up all key rows.
 const COPIES_PER_ROW_MAX: usize = 4;
 
 pub(super) struct DynamicAppend {
@@ -28,8 +28,8 @@ pub(super) struct DynamicAppend {
 
 struct Chosen {
     position: usize,
-    /// Those left rows of a lookup join that can have partners in it, if the others are known to have none.
-    left_rows: Option<Arc<[Row]>>,
+    /// Those key rows of a lookup join that can have partners in it, if the others are known to have none.
+    key_rows: Option<Arc<[Row]>>,
 }
 
 struct Running {
@@ -50,24 +50,24 @@ impl DynamicAppend {
 
     /// The arms to read, the first one last.
     fn choose(&self, context: &QueryContext) -> SqlResult<Vec<Chosen>> {
-        let whole = |position| Chosen { position, left_rows: None };
+        let whole = |position| Chosen { position, key_rows: None };
         let Some(pruning) = &self.plan.pruning else {
             return Ok((0..self.plan.arms.len()).rev().map(whole).collect());
         };
         let eval = context.eval.borrow();
-        let Some(left_rows) = &context.lookup_rows else {
+        let Some(key_rows) = context.key_rows.as_ref().filter(|_| pruning.key_width > 0) else {
             let mut positions = pruning.arms_for(&[], &eval);
             positions.sort_unstable();
             return Ok(positions.into_iter().rev().map(whole).collect());
         };
         let (mut by_arm, mut copies) = (BTreeMap::<usize, Option<Vec<Row>>>::new(), 0);
-        for row in left_rows.iter() {
+        for row in key_rows.iter() {
             let positions = pruning.arms_for(row, &eval);
             eval.charge(STEP * (1 + positions.len()))?;
             for position in positions {
                 copies += 1;
                 match by_arm.entry(position).or_insert_with(|| Some(Vec::new())) {
-                    Some(rows) if copies <= COPIES_PER_ROW_MAX * left_rows.len() => {
+                    Some(rows) if copies <= COPIES_PER_ROW_MAX * key_rows.len() => {
                         rows.push(row.clone());
                     }
                     rows => *rows = None,
@@ -76,7 +76,7 @@ impl DynamicAppend {
         }
         let chosen = |(position, rows): (usize, Option<Vec<Row>>)| Chosen {
             position,
-            left_rows: rows.map(Arc::from),
+            key_rows: rows.map(Arc::from),
         };
         Ok(by_arm.into_iter().rev().map(chosen).collect())
     }
@@ -88,7 +88,7 @@ impl DynamicAppend {
 
     async fn in_turn(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         while let Some(mut arm) = self.current.take().or_else(|| self.open_next()) {
-            let own = arm.chosen.left_rows.clone().map(|rows| context.looking_up(rows));
+            let own = arm.chosen.key_rows.clone().map(|rows| context.looking_up(rows));
             let rows = arm.input.next_for(own.as_ref().unwrap_or(context), wanted, Needs::default);
             if let Some(rows) = rows.await? {
                 self.current = Some(arm);

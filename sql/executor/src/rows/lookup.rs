@@ -1,4 +1,4 @@
-//! Joins through an index of the right table or of each arm of a union, or through a key of a system relation.
+//! Joins through an index of the right table or of the first table of a subplan, or through a key of a system relation.
 //!
 //! The keys of a batch of left rows are read together, and the rows found are joined to that batch by hashing. If a batch
 //! turns out to have very many partners, the join goes on one left row at a time, and streams each one's partners.
@@ -147,7 +147,11 @@ impl LookupJoin {
 }
 
 fn needs_of_left(plan: &Join) -> Needs {
-    let Op::Read(read) = &plan.right.op else { return Needs::all() };
+    let read = match &plan.right.op {
+        Op::Read(read) => read,
+        Op::Keyed { keys, .. } => return join::needs(plan, true).and_columns(keys.iter().copied()),
+        _ => return Needs::all(),
+    };
     let mut access = read.access.clone();
     join::needs(plan, true)
         .and_columns(access.exprs_mut().into_iter().flat_map(|key| key.columns()))

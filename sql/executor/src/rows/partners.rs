@@ -1,4 +1,4 @@
-//! The right side of a lookup join with stored rows: one table, or the arms of a union.
+//! The right side of a lookup join with stored rows: one table, or a plan that begins with a lookup.
 
 use super::read::Reader;
 use crate::execution::{Batch, Demand, Input, Operator, QueryContext};
@@ -11,8 +11,9 @@ use std::sync::Arc;
 pub(super) enum Partners {
     Table(Box<Reader>),
     /// It is opened anew for each set of left rows.
-    Union {
+    Plan {
         node: Arc<Node>,
+        keys: Arc<[usize]>,
         running: Option<(Input, Arc<[Row]>)>,
     },
 }
@@ -22,7 +23,9 @@ impl Partners {
     pub fn of(node: &Arc<Node>) -> Option<Self> {
         match &node.op {
             Op::Read(read) => Some(Self::Table(Box::new(Reader::new(node, read)))),
-            Op::DynamicAppend(_) => Some(Self::Union { node: node.clone(), running: None }),
+            Op::Keyed { input, keys } => {
+                Some(Self::Plan { node: input.clone(), keys: keys.clone(), running: None })
+            }
             _ => None,
         }
     }
@@ -31,8 +34,10 @@ impl Partners {
     pub fn seek(&mut self, context: &QueryContext, rows: &[Row]) -> SqlResult<()> {
         match self {
             Self::Table(reader) => reader.seek(context, rows.iter().map(Vec::as_slice)),
-            Self::Union { node, running } => {
-                *running = Some((Input::open(node, Demand::All), rows.into()));
+            Self::Plan { node, keys, running } => {
+                let key_row = |row: &Row| keys.iter().map(|at| row[*at].clone()).collect();
+                *running =
+                    Some((Input::open(node, Demand::All), rows.iter().map(key_row).collect()));
                 Ok(())
             }
         }
@@ -42,15 +47,15 @@ impl Partners {
     pub async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         match self {
             Self::Table(reader) => reader.next(context, wanted).await,
-            Self::Union { running: Some((input, rows)), .. } => {
+            Self::Plan { running: Some((input, rows)), .. } => {
                 let context = context.looking_up(rows.clone());
                 Box::pin(input.next_for(&context, wanted, Needs::default)).await
             }
-            Self::Union { running: None, .. } => Ok(None),
+            Self::Plan { running: None, .. } => Ok(None),
         }
     }
 
-    /// For EXPLAIN ANALYZE. The operators of a union count their rows themselves.
+    /// For EXPLAIN ANALYZE. The operators of a plan count their rows themselves.
     pub fn count(&self, context: &QueryContext, loops: usize, rows: usize) {
         if let Self::Table(reader) = self {
             reader.count(context, loops, rows);
@@ -58,12 +63,13 @@ impl Partners {
     }
 }
 
-/// The read of such a side. That of a union's first arm stands for all.
-pub(super) fn first_read(node: &Node) -> Option<&Read> {
-    match &node.op {
-        Op::Read(read) => Some(read),
-        Op::Project { input, .. } => first_read(input),
-        Op::DynamicAppend(append) => first_read(append.arms.first()?),
-        _ => None,
+/// The read that such a side begins with. That of a union's first arm stands for all.
+pub(super) fn first_read(mut node: &Node) -> Option<&Read> {
+    loop {
+        match &node.op {
+            Op::Read(read) => return Some(read),
+            Op::DynamicAppend(append) => node = append.arms.first()?,
+            _ => node = node.inputs().into_iter().next()?,
+        }
     }
 }

@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{Expr, Needs};
+use plan::conditions::reads;
 use plan::physical::{Division, Node, Read};
 use sql_base::Row;
 use sql_base::memory::{batch_bytes_max, null_row};
@@ -109,7 +110,7 @@ impl Reader {
     }
 
     async fn open(&mut self, context: &QueryContext) -> SqlResult<()> {
-        match &context.lookup_rows {
+        match context.key_rows.as_ref().filter(|_| has_key_columns(&self.plan)) {
             Some(rows) => self.seek(context, rows.iter().map(Vec::as_slice))?,
             None => self.seek(context, [&[][..]].into_iter())?,
         }
@@ -277,6 +278,11 @@ impl Operator for Reader {
         let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
         Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
     }
+}
+
+/// Whether its keys are computed from other rows.
+fn has_key_columns(plan: &Read) -> bool {
+    plan.access.clone().exprs_mut().into_iter().any(|key| reads(key, |_| true))
 }
 
 /// Gives a cursor that is at its end the next piece. False if none is left.

@@ -1,5 +1,6 @@
 //! What building a physical plan keeps track of: where each column is, and which ones come from an outer query.
 
+use super::keyed::Driver;
 use crate::access::terms::FOREIGN;
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
@@ -11,7 +12,7 @@ use plan::optimize::{Environment, Executor, Options};
 use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
 use plan::{Access, CteId, Field, Subqueries};
 use sql_error::{SqlError, sqlstate};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use syntax::Result;
 
@@ -40,8 +41,10 @@ pub(super) struct Builder<'a> {
     pub runs: f64,
     /// The estimated memory of the transient indexes so far.
     pub transient_bytes: f64,
-    /// The cost of the subplans that were hoisted out of loops.
-    hoisted_cost: f64,
+    /// One for each keyed subplan around, the nearest last.
+    pub drivers: Vec<Driver>,
+    /// Counts their reads so far.
+    pub keyed_reads: usize,
     /// Counts the volatile expressions so far.
     pub volatile: usize,
     /// Counts the locks and the references to WITH queries so far.
@@ -52,8 +55,8 @@ pub(super) struct Builder<'a> {
     search_cost: f64,
     /// One for each subquery around, the nearest last.
     frames: Vec<Frame>,
-    /// Subplans within loops that run only once.
-    hoisted: Vec<WithQuery>,
+    /// Subplans within loops that run only once, each with the cost that its references leave out.
+    hoisted: Vec<(WithQuery, f64)>,
     /// By column: its position in the last layout that had it.
     positions: Vec<usize>,
     /// A column that was read where it does not exist.
@@ -74,7 +77,8 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         loops: 0,
         runs: 1.0,
         transient_bytes: 0.0,
-        hoisted_cost: 0.0,
+        drivers: Vec::new(),
+        keyed_reads: 0,
         volatile: 0,
         stateful: 0,
         locks: 0,
@@ -85,14 +89,12 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         lost: None,
     };
     let mut root = builder.output(&query.root, query.fields.clone(), Wanted::default())?;
-    if !builder.hoisted.is_empty() {
+    let (queries, costs): (Vec<_>, Vec<f64>) =
+        referenced(builder.hoisted, &root).into_iter().unzip();
+    if !queries.is_empty() {
         let (fields, estimate) =
-            (root.fields.clone(), root.estimate.streamed(root.estimate.rows, builder.hoisted_cost));
-        root = Arc::new(Node {
-            op: Op::With { queries: builder.hoisted, body: root },
-            fields,
-            estimate,
-        });
+            (root.fields.clone(), root.estimate.streamed(root.estimate.rows, costs.iter().sum()));
+        root = Arc::new(Node { op: Op::With { queries, body: root }, fields, estimate });
     }
     match builder.lost {
         Some(col) => Err(SqlError::new(
@@ -101,6 +103,25 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         )),
         None => Ok(root),
     }
+}
+
+/// Leaves out those that were hoisted for plans that lost to a cheaper one. Each may read the ones before it.
+fn referenced(mut hoisted: Vec<(WithQuery, f64)>, root: &Arc<Node>) -> Vec<(WithQuery, f64)> {
+    let (mut read, mut kept) = (HashSet::new(), Vec::new());
+    let mut unseen = Some(root.clone());
+    while let Some(last) = hoisted.pop() {
+        let mut open = Vec::from_iter(&unseen);
+        while let Some(node) = open.pop() {
+            if let Op::WithRef { id, .. } = node.op {
+                read.insert(id);
+            }
+            open.extend(node.inputs());
+        }
+        unseen = read.contains(&last.0.id).then(|| last.0.node.clone());
+        kept.extend(unseen.is_some().then_some(last));
+    }
+    kept.reverse();
+    kept
 }
 
 impl Built {
@@ -181,7 +202,12 @@ impl Builder<'_> {
     /// Within a loop, a subplan that gives the same rows each time runs once, as a WITH query of the whole plan.
     pub fn once(&mut self, build: impl FnOnce(&mut Self) -> Result<Built>) -> Result<Built> {
         let marks = |own: &Self| {
-            (own.volatile, own.stateful, own.frames.last().map(|frame| frame.references))
+            (
+                own.volatile,
+                own.stateful,
+                own.keyed_reads,
+                own.frames.last().map(|frame| frame.references),
+            )
         };
         let before = marks(self);
         let built = build(self)?;
@@ -197,21 +223,24 @@ impl Builder<'_> {
         if rows > KEPT_ROWS_MAX || matches!(node.op, Op::Values(_) | Op::WithRef { .. }) {
             return node;
         }
-        self.hoisted_cost += node.estimate.total;
-        self.kept(node, Arc::default(), Estimate { rows, startup: 0.0, total: rows * cost::ROW })
+        let (cost, estimate) =
+            (node.estimate.total, Estimate { rows, startup: 0.0, total: rows * cost::ROW });
+        self.kept(node, Arc::default(), estimate, cost)
     }
 
-    /// The same for any node, and only for the rows that have these `keys`.
+    /// The same for any node, and only for the rows that have these `keys`. `cost` is what `estimate` leaves out.
     pub fn kept(
         &mut self,
         node: Arc<Node>,
         keys: Arc<[(Expr, Expr)]>,
         estimate: Estimate,
+        cost: f64,
     ) -> Arc<Node> {
         // The binder numbers WITH queries from below.
         let id = CteId(u32::MAX - self.hoisted.len() as u32);
         let (name, fields) = (format!("once_{}", self.hoisted.len() + 1), node.fields.clone());
-        self.hoisted.push(WithQuery { id, name: name.clone(), node, is_read_in_part: true });
+        self.hoisted
+            .push((WithQuery { id, name: name.clone(), node, is_read_in_part: true }, cost));
         Arc::new(Node { op: Op::WithRef { id, name, keys }, fields, estimate })
     }
 

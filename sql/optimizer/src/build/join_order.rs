@@ -1,17 +1,18 @@
 //! Builds the joins that the search has chosen.
 
 use super::builder::{Builder, Built};
-use super::join_search::{Candidate, Search, Side, Source};
+use super::join_search::{Candidate, Search, Side, Source, Ways};
 use super::system::SystemScan;
 use super::union::Union;
 use crate::conditions::{hash_keys, split_sides};
 use crate::cost::{self, Wanted};
-use crate::logical::{Col, Joins, Logical, Tree};
+use crate::logical::{Col, Joins, Logical, Member, Tree};
 use crate::read;
 use expr::{Comparison, Expr};
 use plan::Access;
 use plan::keys::key_column;
 use plan::physical::{Estimate, Join, JoinMethod, JoinType, Node, Op};
+use sql_error::SqlError;
 use std::sync::Arc;
 use syntax::Result;
 
@@ -23,26 +24,41 @@ const INDEXED_ROWS_MAX: f64 = 100.0;
 
 impl Builder<'_> {
     pub fn joins(&mut self, joins: &Joins, wanted: Wanted<'_>) -> Result<Built> {
-        let sources = joins.members.iter().map(|member| self.source(&member.tree, wanted));
-        let sources = sources.collect::<Result<_>>()?;
-        let mut search = Search::new(joins, sources, wanted, self.may_vectorize(wanted));
-        for (at, member) in joins.members.iter().enumerate() {
-            if let (Some(union), JoinType::Inner) =
-                (Union::of_scans(&member.tree.node), member.kind)
-                && let Some(ordered) = self.union_in_order(union, wanted)?
-            {
-                search.ordered_union = Some((at, ordered));
-            }
-        }
+        let ways = joins.members.iter().map(|member| self.ways(joins, member, wanted));
+        let ways = ways.collect::<Result<_>>()?;
+        let mut search = Search::new(joins, ways, wanted, self.may_vectorize(wanted));
+        search.driver = joins.members.iter().position(|member| self.has_driver(&member.tree));
         let best = search.run(&self.estimator)?;
         let plan = self.replay(&search, &best)?;
         Ok(self.filter(plan, search.constant_conditions(), 1.0))
     }
 
+    fn ways<'j>(
+        &mut self,
+        joins: &Joins,
+        member: &'j Member,
+        wanted: Wanted<'_>,
+    ) -> Result<Ways<'j>> {
+        let effects = (self.volatile, self.locks);
+        let (source, estimate) = self.source(&member.tree, wanted)?;
+        let mut ways = Ways { source, estimate, ordered: None, keyed: None };
+        match (&*member.tree.node, Union::of_scans(&member.tree.node), member.kind) {
+            _ if self.has_driver(&member.tree) => {}
+            (_, Some(union), JoinType::Inner) => {
+                ways.ordered = self.union_in_order(union, wanted)?
+            }
+            (Logical::Scan(_) | Logical::Append { .. }, ..) | (.., JoinType::Inner) => {}
+            // It may run many times.
+            _ if effects != (self.volatile, self.locks) => {}
+            _ => ways.keyed = self.keyed_member(joins, member, estimate)?,
+        }
+        Ok(ways)
+    }
+
     /// With the estimate of reading all of it.
     fn source<'j>(&mut self, tree: &'j Tree, wanted: Wanted<'_>) -> Result<(Source<'j>, Estimate)> {
         let built = match &*tree.node {
-            Logical::Scan(scan) => {
+            Logical::Scan(scan) if !self.has_driver(tree) => {
                 let mut best =
                     read::best(&self.estimator, &read::Request::new(scan, Wanted::default()));
                 if !wanted.takes_all() && best.path.access.is_whole_table() {
@@ -68,7 +84,7 @@ impl Builder<'_> {
             let mut on = search.exprs(&due.on);
             let right = match &step.side {
                 Side::Joined(joined) => self.replay(search, joined)?,
-                Side::Member(at) => match (search.source(*at), step.method) {
+                Side::Member(at) => match (&search.ways(*at).source, step.method) {
                     (Source::Plan(_), JoinMethod::Lookup)
                         if let Some(scan) =
                             SystemScan::of(&search.joins.members[*at].tree.node) =>
@@ -77,11 +93,14 @@ impl Builder<'_> {
                         on.extend(scan.conjuncts);
                         self.system_rows(scan, key, &plan.layout)
                     }
-                    (Source::Plan(_), JoinMethod::Lookup)
-                        if let Some(union) =
-                            Union::of_scans(&search.joins.members[*at].tree.node) =>
-                    {
-                        self.union_lookup(union, &on, &plan.layout)
+                    (Source::Plan(_), JoinMethod::Lookup) => {
+                        let (tree, left) = (&search.joins.members[*at].tree, &plan.layout);
+                        let keyed = search.ways(*at).keyed.clone();
+                        let keyed = keyed
+                            .or_else(|| self.keyed_read(tree, &on, &|col| left.contains(&col)));
+                        let lost =
+                            || SqlError::internal("the planner has lost the keys of a lookup");
+                        keyed.and_then(|keyed| keyed.beside(left)).ok_or_else(lost)?
                     }
                     (Source::Plan(built), _) => built.clone(),
                     (Source::Table(scan), JoinMethod::Lookup) => {
@@ -112,9 +131,9 @@ impl Builder<'_> {
     }
 
     fn first(&mut self, search: &Search<'_>, best: &Candidate) -> Built {
-        let built = match search.source(best.first) {
-            Source::Plan(built) => match &search.ordered_union {
-                Some((_, ordered)) if best.sorted > 0 => ordered.clone(),
+        let built = match &search.ways(best.first).source {
+            Source::Plan(built) => match &search.ways(best.first).ordered {
+                Some(ordered) if best.sorted > 0 => ordered.clone(),
                 _ => built.clone(),
             },
             Source::Table(scan) => {

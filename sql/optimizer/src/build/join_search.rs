@@ -9,6 +9,7 @@
 //! plans of several members each, which gives bushy trees.
 
 use super::builder::Built;
+use super::keyed::Keyed;
 use super::system::SystemScan;
 use super::union::Union;
 use crate::conditions::{equal_dates, split_sides};
@@ -47,10 +48,19 @@ pub(super) enum Source<'j> {
     Plan(Built),
 }
 
-struct Input<'j> {
-    source: Source<'j>,
+/// The ways to read one member.
+pub(super) struct Ways<'j> {
+    pub source: Source<'j>,
     /// Of reading all of it.
-    estimate: Estimate,
+    pub estimate: Estimate,
+    /// Of a union: in the wanted order.
+    pub ordered: Option<Built>,
+    /// Of a subplan: by the conditions of its join.
+    pub keyed: Option<Keyed>,
+}
+
+struct Input<'j> {
+    ways: Ways<'j>,
     /// The members that must come before it.
     requires: Set,
 }
@@ -106,8 +116,8 @@ pub(super) struct Search<'j> {
     inputs: Vec<Input<'j>>,
     predicates: Vec<Predicate<'j>>,
     pub wanted: Wanted<'j>,
-    /// The member that has the first wanted key, if it is a union that can be read in that order, and that plan.
-    pub ordered_union: Option<(usize, Built)>,
+    /// In a keyed subplan: the member that has the driver, with which every plan begins.
+    pub driver: Option<usize>,
     /// Large hash joins will run on DataFusion.
     is_vectorized: bool,
     /// By member and predicates: the cost of one lookup, if an index answers it.
@@ -141,33 +151,33 @@ fn predicates(joins: &Joins) -> Vec<Predicate<'_>> {
 }
 
 impl<'j> Search<'j> {
-    /// `sources` has one for each member, with the estimate of reading all of it.
+    /// `ways` has one for each member.
     pub fn new(
         joins: &'j Joins,
-        sources: Vec<(Source<'j>, Estimate)>,
+        ways: Vec<Ways<'j>>,
         wanted: Wanted<'j>,
         is_vectorized: bool,
     ) -> Self {
         let predicates = predicates(joins);
-        let input = |(at, (source, estimate))| {
+        let input = |(at, ways)| {
             let own = predicates.iter().filter(|predicate| predicate.owner == Some(at));
             let requires = own.fold(0, |set, predicate| set | predicate.members) & !(1 << at);
-            Input { source, estimate, requires }
+            Input { ways, requires }
         };
-        let inputs = sources.into_iter().enumerate().map(input).collect();
+        let inputs = ways.into_iter().enumerate().map(input).collect();
         Self {
             joins,
             inputs,
             predicates,
             wanted,
-            ordered_union: None,
+            driver: None,
             is_vectorized,
             lookups: HashMap::new(),
         }
     }
 
-    pub fn source(&self, at: usize) -> &Source<'j> {
-        &self.inputs[at].source
+    pub fn ways(&self, at: usize) -> &Ways<'j> {
+        &self.inputs[at].ways
     }
 
     /// Those that read no member.
@@ -256,7 +266,10 @@ impl<'j> Search<'j> {
 
     /// The plans that begin with a member.
     fn starts(&self, estimator: &Estimator<'_>, at: usize) -> Vec<Candidate> {
-        let input = &self.inputs[at];
+        if self.driver.is_some_and(|driver| driver != at) {
+            return Vec::new();
+        }
+        let input = self.ways(at);
         let mut plain = Candidate {
             set: 1 << at,
             estimate: input.estimate,
@@ -273,7 +286,7 @@ impl<'j> Search<'j> {
         if self.joins.members[at].kind != JoinType::Inner {
             return Vec::new();
         }
-        if let Some((_, ordered)) = self.ordered_union.as_ref().filter(|(own, _)| *own == at) {
+        if let Some(ordered) = &input.ordered {
             let (estimate, sorted) = (ordered.estimate(), ordered.sorted);
             let keys = self.wanted.order[..sorted].iter().map(|key| &key.expr);
             let run_rows = estimate.rows / estimator.groups(keys, estimate.rows);
@@ -389,7 +402,7 @@ impl<'j> Search<'j> {
     ) -> Vec<Candidate> {
         let (due, kind, a) = (self.due(left.set, side), self.kind(side), left.estimate);
         let b = match side {
-            Side::Member(at) => self.inputs[*at].estimate,
+            Side::Member(at) => self.ways(*at).estimate,
             Side::Joined(joined) => joined.estimate,
         };
         let Keys { share, is_hashed, are_screened } = self.keys(estimator, &due.on, side);
@@ -434,7 +447,7 @@ impl<'j> Search<'j> {
             vec![(JoinMethod::HashRight, Estimate { startup: a.startup + hashing, ..hashed })];
         if a.rows < b.rows {
             let passing = passing(b, a, are_screened[1]);
-            let fixed = match side.member().map(|at| self.source(at)) {
+            let fixed = match side.member().map(|at| &self.ways(at).source) {
                 Some(Source::Plan(built)) if passing < 1.0 => scan_cost(&built.node).min(b.total),
                 _ => b.total,
             };
@@ -509,15 +522,16 @@ impl<'j> Search<'j> {
         let (mut values, mut rows_max) = (1.0, 1.0_f64);
         for key in keys {
             let mut members = self.joins.members.iter().zip(&self.inputs);
-            let input =
-                members.find(|(member, _)| member.tree.is_read_by(key)).map(|(_, input)| input);
+            let input = members
+                .find(|(member, _)| member.tree.is_read_by(key))
+                .map(|(_, input)| &input.ways);
             let input_rows = input.map_or(1.0, |input| input.estimate.rows);
             // What is no stored column is taken to be a key of its input.
             let (mut distinct, rows) = match estimator.origin_rows(key) {
                 Some(rows) => (estimator.distinct(key), rows),
                 None => (input_rows, input_rows),
             };
-            if let (Some(Input { source: Source::Table(scan), .. }), Some(col)) =
+            if let (Some(Ways { source: Source::Table(scan), .. }), Some(col)) =
                 (input, key_column(key))
             {
                 // Conditions on the key itself leave fewer values, not fewer rows for each value.
@@ -533,24 +547,18 @@ impl<'j> Search<'j> {
 
     /// The cost of finding one left row's partners by an index that the join's conditions narrow.
     fn lookup(&mut self, estimator: &Estimator<'_>, at: usize, on: Vec<usize>) -> Option<Estimate> {
-        let Source::Table(scan) = self.inputs[at].source else {
-            let (node, joined) = (&*self.joins.members[at].tree.node, self.exprs(&on));
-            if let Some(scan) = SystemScan::of(node) {
-                return scan.lookup(&joined);
-            }
-            let of_union =
-                || Union::of_scans(node).filter(|_| !joined.is_empty())?.lookup(estimator, &joined);
-            return *self.lookups.entry((at, on)).or_insert_with(of_union);
-        };
-        if on.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
-            return None;
+        let (Ways { source, keyed, .. }, joined) = (&self.inputs[at].ways, self.exprs(&on));
+        let node = &*self.joins.members[at].tree.node;
+        if let Some(keyed) = keyed {
+            return Some(keyed.built.estimate());
         }
-        let joined = self.exprs(&on);
-        *self.lookups.entry((at, on)).or_insert_with(|| {
-            let request =
-                read::Request { joined: &joined, ..read::Request::new(scan, Wanted::default()) };
-            let best = read::best(estimator, &request);
-            best.path.used.iter().any(|used| *used >= scan.conjuncts.len()).then_some(best.estimate)
+        if let Some(scan) = SystemScan::of(node) {
+            return scan.lookup(&joined);
+        }
+        *self.lookups.entry((at, on)).or_insert_with(|| match source {
+            Source::Table(scan) => read::lookup(estimator, scan, &joined),
+            Source::Plan(_) if joined.is_empty() => None,
+            Source::Plan(_) => Union::of_scans(node)?.lookup(estimator, &joined),
         })
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod builder;
 mod extremes;
 mod join_order;
 mod join_search;
+mod keyed;
 mod system;
 mod transient_index;
 mod union;
@@ -42,6 +43,9 @@ const ROWS_PER_GROUP: f64 = 10.0;
 impl Builder<'_> {
     pub fn tree(&mut self, tree: &Tree, wanted: Wanted<'_>) -> Result<Built> {
         self.estimator.env.eval.charge(8 * STEP)?;
+        if let Some(read) = self.as_driver(tree) {
+            return Ok(read);
+        }
         with_stack(|| self.logical(&tree.node, wanted))
     }
 

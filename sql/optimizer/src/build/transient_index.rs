@@ -83,7 +83,7 @@ impl Builder<'_> {
         self.place(keys.iter_mut().map(|(key, _)| key), &layout);
         self.place(keys.iter_mut().map(|(_, value)| value), &[]);
         let (node, share) =
-            (self.kept(node, keys.into(), estimate), self.estimator.of_scan(scan, &late));
+            (self.kept(node, keys.into(), estimate, 0.0), self.estimator.of_scan(scan, &late));
         Some(self.filter(Built { node, layout, sorted: 0 }, late, share))
     }
 }

@@ -177,7 +177,7 @@ impl Builder<'_> {
         Ok(Some(Built { sorted, ..built }))
     }
 
-    /// The right side of a lookup join with the conditions `on`, whose left rows have the columns `left`.
+    /// Its reads for a lookup join with the conditions `on`, whose key rows have the columns `left`.
     pub fn union_lookup(&mut self, union: Union<'_>, on: &[&Expr], left: &[Col]) -> Built {
         let mut arms = Vec::new();
         for (arm, scan) in union.scans() {

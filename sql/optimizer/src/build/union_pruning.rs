@@ -72,7 +72,7 @@ impl<'t> Prunable<'t> {
 }
 
 impl Builder<'_> {
-    /// `left`: the columns of a lookup join's left rows. `is_reversed`: the arms are in descending order of their bounds.
+    /// `left`: the columns of a lookup join's key rows. `is_reversed`: the arms are in descending order of their bounds.
     pub fn runtime_pruning(
         &mut self,
         prunable: Prunable<'_>,
@@ -84,7 +84,7 @@ impl Builder<'_> {
         self.place(&mut conjuncts, &Vec::from_iter(left.iter().copied().chain(scan.cols.clone())));
         let position = |at: usize| if is_reversed { leaves.len() - 1 - at } else { at };
         let arms = leaves.iter().enumerate().map(|(at, leaf)| (*leaf, position(at))).collect();
-        RuntimePruning { tree: tree.clone(), conjuncts, left_width: left.len(), arms }
+        RuntimePruning { tree: tree.clone(), conjuncts, key_width: left.len(), arms }
     }
 }
 

@@ -75,6 +75,15 @@ pub(crate) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
     all.swap_remove(at)
 }
 
+/// The cost of finding one left row's partners, if the conditions `joined` narrow the best path.
+pub(crate) fn lookup(estimator: &Estimator<'_>, scan: &Scan, joined: &[&Expr]) -> Option<Estimate> {
+    if joined.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
+        return None;
+    }
+    let best = best(estimator, &Request { joined, ..Request::new(scan, Wanted::default()) });
+    best.path.used.iter().any(|used| *used >= scan.conjuncts.len()).then_some(best.estimate)
+}
+
 /// Every path with its estimate; there is at least one.
 pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<Best> {
     let scan = request.scan;

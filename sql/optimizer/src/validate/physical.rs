@@ -18,7 +18,7 @@ pub(super) fn check(root: &Node, width: usize) -> Checked {
 struct Scope<'p> {
     /// The correlation variables of the nearest Apply.
     bindings: &'p [Expr],
-    /// The left row, if the operator is the right side of a lookup join.
+    /// The left row, if the operator is the right side of a lookup join. The key row, on the way from `Op::Keyed` to its first read.
     lookup_row: &'p [Field],
 }
 
@@ -35,18 +35,22 @@ impl Scope<'_> {
         let below = Scope { lookup_row: &[], ..self };
         match &node.op {
             Op::Apply(apply) => {
-                below.node(&apply.left)?;
+                self.node(&apply.left)?;
                 Scope { bindings: &apply.bindings, ..below }.node(&apply.right)
             }
             Op::Join(join) if join.method == JoinMethod::Lookup => {
-                below.node(&join.left)?;
+                self.node(&join.left)?;
                 Scope { lookup_row: &join.left.fields, ..below }.node(&join.right)
             }
-            // These may stand between a lookup join and its reads.
-            Op::DynamicAppend(_) | Op::Project { .. } => {
-                node.inputs().into_iter().try_for_each(|input| self.node(input))
+            Op::Join(join) => self.node(&join.left).and_then(|()| below.node(&join.right)),
+            Op::Keyed { input, keys } => {
+                let fields = keys.iter().map(|at| self.lookup_row.get(*at).cloned());
+                let fields: Option<Vec<Field>> = fields.collect();
+                let fields =
+                    fields.ok_or_else(|| Violation::new("has a key that no left row has"))?;
+                Scope { lookup_row: &fields, ..below }.node(input)
             }
-            _ => node.inputs().into_iter().try_for_each(|input| below.node(input)),
+            _ => node.inputs().into_iter().try_for_each(|input| self.node(input)),
         }
     }
 
@@ -105,7 +109,9 @@ impl Scope<'_> {
                 inputs.iter().try_for_each(|arm| expect_width(arm.fields.len(), declared))?;
                 self.exprs(append.merge_keys.iter().map(|key| &key.expr), &[&node.fields])?;
                 if let Some(pruning) = &append.pruning {
-                    expect_width(pruning.left_width, self.lookup_row.len())?;
+                    if pruning.key_width > 0 {
+                        expect_width(pruning.key_width, self.lookup_row.len())?;
+                    }
                     expect_width(pruning.arms.len(), inputs.len())?;
                 }
                 width = declared;
@@ -123,7 +129,7 @@ impl Scope<'_> {
                 self.exprs(sample.seed.iter().chain([&sample.percent]), &[])?
             }
             Op::Lock(lock) => self.exprs(lock.outer.iter().map(|(_, value)| value), &[])?,
-            Op::Vectorized(_) | Op::Exchange(_) => {}
+            Op::Vectorized(_) | Op::Exchange(_) | Op::Keyed { .. } => {}
         }
         Ok(width)
     }
@@ -233,6 +239,7 @@ fn name(op: &Op) -> &'static str {
         Op::DistinctOn { .. } => "DistinctOn",
         Op::Append(_) => "Append",
         Op::DynamicAppend(_) => "DynamicAppend",
+        Op::Keyed { .. } => "Keyed",
         Op::Vectorized(_) => "Vectorized",
         Op::Exchange(_) => "Exchange",
         Op::Sample { .. } => "Sample",

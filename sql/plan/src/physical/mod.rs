@@ -132,6 +132,13 @@ pub enum Op {
     Lock(Arc<Lock>),
     #[serde(skip)]
     DynamicAppend(Arc<DynamicAppend>),
+    /// The right side of a lookup join, if that is more than one read. The read that `input` begins with, or each arm of that union,
+    /// computes its keys from *key rows*: the fields `keys` of the join's left rows.
+    #[serde(skip)]
+    Keyed {
+        input: Arc<Node>,
+        keys: Arc<[usize]>,
+    },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -224,7 +231,7 @@ pub enum JoinMethod {
     HashRight,
     /// The left rows are hashed.
     HashLeft,
-    /// `right` is a [`Read`] whose keys are computed from the left row, many rows at a time, or a [`DynamicAppend`] of such reads.
+    /// `right` is a [`Read`] whose keys are computed from the left row, many rows at a time, or [`Op::Keyed`].
     /// Keeps the left order.
     Lookup,
 }
@@ -335,22 +342,22 @@ pub struct DynamicAppend {
     pub pruning: Option<RuntimePruning>,
 }
 
-/// Selects among arms that read partitions, by correlation variables and by the left row of a lookup join.
+/// Selects among arms that read partitions, by correlation variables and by the key rows of [`Op::Keyed`].
 #[derive(Debug)]
 pub struct RuntimePruning {
     pub tree: Arc<PartitionTree>,
-    /// Over [left][the partitioned table's columns]. The arms or the join test them again.
+    /// Over [key row][the partitioned table's columns]. The arms or the join test them again.
     pub conjuncts: Vec<Expr>,
-    /// The width of the left row; zero outside a lookup join.
-    pub left_width: usize,
+    /// Zero if it does not prune by key rows.
+    pub key_width: usize,
     /// The position of each partition's arm. The optimizer has pruned those without one.
     pub arms: HashMap<Oid, usize>,
 }
 
 impl RuntimePruning {
-    /// The positions of the arms that can have rows for `left`.
-    pub fn arms_for(&self, left: &[Datum], eval: &EvalContext<'_>) -> Vec<usize> {
-        let leaves = self.tree.leaves_for(&self.conjuncts, self.left_width, left, eval);
+    /// The positions of the arms that can have rows for `key_row`.
+    pub fn arms_for(&self, key_row: &[Datum], eval: &EvalContext<'_>) -> Vec<usize> {
+        let leaves = self.tree.leaves_for(&self.conjuncts, self.key_width, key_row, eval);
         leaves.iter().filter_map(|leaf| self.arms.get(&leaf.oid).copied()).collect()
     }
 }
@@ -371,6 +378,7 @@ impl Node {
             | Op::ProjectSet { input, .. }
             | Op::Window { input, .. }
             | Op::DistinctOn { input, .. }
+            | Op::Keyed { input, .. }
             | Op::Vectorized(input) => vec![input],
             Op::Exchange(exchange) => vec![&exchange.input],
             Op::Join(join) => vec![&join.left, &join.right],

@@ -87,7 +87,8 @@ impl Node {
             | Op::WithRef { .. }
             | Op::Recursion(_)
             | Op::Lock(_)
-            | Op::DynamicAppend(_) => return None,
+            | Op::DynamicAppend(_)
+            | Op::Keyed { .. } => return None,
         })
     }
 }

@@ -89,7 +89,8 @@ impl<'a> Placer<'a> {
                 | Op::With { .. }
                 | Op::Lock(_)
                 | Op::Recursion(_)
-                | Op::DynamicAppend(_) => continue,
+                | Op::DynamicAppend(_)
+                | Op::Keyed { .. } => continue,
                 _ => false,
             };
             let inputs = node.inputs().into_iter().enumerate();
