@@ -62,7 +62,11 @@ async fn suspect(local: Weak<LocalNode>, other: NodeId) {
         if is_refused {
             let mut due = node.store.groups();
             due.retain(|replica| {
-                let Some(turn) = turn_to_succeed(replica, other) else { return false };
+                let Some(turn) = turn_to_succeed(replica, other) else {
+                    // Two voters that have deferred to each other take turns again, or they would collide at each attempt.
+                    free_since.remove(&replica.range());
+                    return false;
+                };
                 free_since.entry(replica.range()).or_insert_with(Instant::now).elapsed() >= turn
             });
             campaign(due, other).await;
