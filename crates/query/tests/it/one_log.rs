@@ -1,4 +1,4 @@
-//! Commits over several ranges of a node that is alone go through the log of one of them.
+//! Commits over several ranges of a node that is alone are written as one batch.
 
 use crate::support::*;
 use core_domain::RangeAdmin;
@@ -33,7 +33,6 @@ impl Trio {
         }
     }
 
-    /// The last range first: its log has none of it.
     async fn check(&self, kv: &TxnCoordinator) {
         let acknowledged = self.acknowledged.load(Ordering::SeqCst);
         let txn = begin(kv).await;
@@ -67,7 +66,7 @@ fn trios() -> Vec<Trio> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn other_ranges_need_no_entries_of_their_own() {
+async fn no_range_needs_an_entry() {
     let cluster = three_ranges().await;
     let kv = cluster.kv(1);
     let entries = || {
@@ -83,9 +82,7 @@ async fn other_ranges_need_no_entries_of_their_own() {
         put(&kv, &[("c", &count), ("k", &count), ("t", &count)]).await.unwrap();
         assert_eq!(get(&kv, "t").await, Some(count));
     }
-    let after = entries();
-    assert!(after[0] >= before[0] + 20, "{before:?} {after:?}");
-    assert_eq!(before[1..], after[1..]);
+    assert_eq!(entries(), before);
 }
 
 /// What is applied of the last commits is lost with the node, their entries are not.
