@@ -24,13 +24,16 @@
 //!
 //! Items carry a varint: 0 for NULL, else their length plus one.
 
+pub use crate::jsonb_codec::jsonb_tag;
+use crate::jsonb_codec::push_jsonb;
+use crate::numeric_codec::push_numeric;
+pub use crate::numeric_codec::read_numeric;
 pub use crate::varint::read_int;
 use crate::varint::{push_int, push_varint, read_sized, read_varint};
 use crate::{
-    ArrayDim, ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Jsonb, Multirange, Numeric,
-    Range, Result, SqlType, TsVector, binary,
+    ArrayDim, ArrayValue, BitString, Datum, Inet, Interval, JsonPath, Multirange, Range, Result,
+    SqlType, TsVector, binary,
 };
-use num_bigint::BigInt;
 use sql_error::SqlError;
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -39,26 +42,6 @@ pub use crate::inline_type::{read_type, write_type};
 
 /// Where an anonymous record has its count.
 const COMPOSITE_MARK: [u8; 2] = [0xff; 2];
-
-const NUMERIC_WIDE_SCALE: u8 = 252;
-const NUMERIC_NEG_INFINITY: u8 = 253;
-const NUMERIC_INFINITY: u8 = 254;
-const NUMERIC_NAN: u8 = 255;
-
-/// First byte of a jsonb value.
-pub mod jsonb_tag {
-    pub const NULL: u8 = 0;
-    pub const FALSE: u8 = 1;
-    pub const TRUE: u8 = 2;
-    /// Sized numeric payload.
-    pub const NUMBER: u8 = 3;
-    /// Sized UTF-8.
-    pub const STRING: u8 = 4;
-    /// Varint count, then values.
-    pub const ARRAY: u8 = 5;
-    /// Varint count, then sized key and value each.
-    pub const OBJECT: u8 = 6;
-}
 
 /// Appends the payload. NULL appends nothing.
 pub fn write_datum(datum: &Datum, out: &mut Vec<u8>) {
@@ -179,33 +162,6 @@ pub fn read_shared(ty: &SqlType, payload: Arc<[u8]>) -> Result<Datum> {
     }
 }
 
-fn push_numeric(n: &Numeric, out: &mut Vec<u8>) {
-    let push_scale = |scale: u32, out: &mut Vec<u8>| match u8::try_from(scale) {
-        Ok(scale) if scale < NUMERIC_WIDE_SCALE => out.push(scale),
-        _ => {
-            out.push(NUMERIC_WIDE_SCALE);
-            out.extend_from_slice(&(scale as u16).to_le_bytes());
-        }
-    };
-    if let Some((mantissa, scale)) = n.to_i128_parts()
-        && let Ok(mantissa) = i64::try_from(mantissa)
-    {
-        push_scale(scale, out);
-        return push_int(mantissa, out);
-    }
-    match n.to_parts() {
-        Some((mantissa, scale)) => {
-            push_scale(scale, out);
-            out.extend_from_slice(&mantissa.to_signed_bytes_le());
-        }
-        None => out.push(match n.signum() {
-            None => NUMERIC_NAN,
-            Some(-1) => NUMERIC_NEG_INFINITY,
-            Some(_) => NUMERIC_INFINITY,
-        }),
-    }
-}
-
 fn push_item(datum: &Datum, out: &mut Vec<u8>) {
     if datum.is_null() {
         return out.push(0);
@@ -224,43 +180,6 @@ fn push_sized_item(write: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
     metering::reserve(payload.len());
     push_varint(payload.len() as u64 + 1, out);
     out.extend_from_slice(&payload);
-}
-
-fn push_jsonb(value: &Jsonb, out: &mut Vec<u8>) {
-    metering::step();
-    let sized = |bytes: &[u8], out: &mut Vec<u8>| {
-        metering::reserve(bytes.len());
-        push_varint(bytes.len() as u64, out);
-        out.extend_from_slice(bytes);
-    };
-    match value {
-        Jsonb::Null => out.push(jsonb_tag::NULL),
-        Jsonb::Bool(false) => out.push(jsonb_tag::FALSE),
-        Jsonb::Bool(true) => out.push(jsonb_tag::TRUE),
-        Jsonb::Number(n) => {
-            let mut payload = Vec::new();
-            push_numeric(n, &mut payload);
-            out.push(jsonb_tag::NUMBER);
-            sized(&payload, out);
-        }
-        Jsonb::String(s) => {
-            out.push(jsonb_tag::STRING);
-            sized(s.as_bytes(), out);
-        }
-        Jsonb::Array(items) => {
-            out.push(jsonb_tag::ARRAY);
-            push_varint(items.len() as u64, out);
-            items.iter().for_each(|item| push_jsonb(item, out));
-        }
-        Jsonb::Object(object) => {
-            out.push(jsonb_tag::OBJECT);
-            push_varint(object.len() as u64, out);
-            for (key, item) in object.entries() {
-                sized(key.as_bytes(), out);
-                push_jsonb(item, out);
-            }
-        }
-    }
 }
 
 /// Reads a payload that is the whole of `input`; never yields NULL.
@@ -383,26 +302,6 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
     })
 }
 
-/// `None` if the payload is damaged.
-#[inline]
-pub fn read_numeric(input: &[u8]) -> Option<Numeric> {
-    let (kind, rest) = input.split_first()?;
-    let (scale, mantissa) = match *kind {
-        NUMERIC_NAN => return Some(Numeric::NAN),
-        NUMERIC_INFINITY => return Some(Numeric::INFINITY),
-        NUMERIC_NEG_INFINITY => return Some(Numeric::NEG_INFINITY),
-        NUMERIC_WIDE_SCALE => {
-            let (scale, rest) = rest.split_first_chunk::<2>()?;
-            (u32::from(u16::from_le_bytes(*scale)), rest)
-        }
-        scale => (u32::from(scale), rest),
-    };
-    Some(match read_int(mantissa) {
-        Some(small) => Numeric::new(i128::from(small), scale),
-        None => Numeric::from_bigint(BigInt::from_signed_bytes_le(mantissa), scale),
-    })
-}
-
 fn read_item(ty: &SqlType, rest: &mut &[u8]) -> Result<Option<Datum>> {
     let Some(marker) = read_varint(rest) else {
         return Ok(None);
@@ -469,33 +368,6 @@ fn read_record(input: &[u8]) -> Result<Option<Datum>> {
     }
     let names = (!names.is_empty()).then(|| names.into());
     Ok(Some(Datum::named_record(names, types.into(), fields)))
-}
-
-pub(crate) fn read_jsonb(rest: &mut &[u8]) -> Option<Jsonb> {
-    let (tag, after) = rest.split_first()?;
-    *rest = after;
-    let text = |rest: &mut &[u8]| std::str::from_utf8(read_sized(rest)?).ok().map(Box::from);
-    Some(match *tag {
-        jsonb_tag::NULL => Jsonb::Null,
-        jsonb_tag::FALSE => Jsonb::Bool(false),
-        jsonb_tag::TRUE => Jsonb::Bool(true),
-        jsonb_tag::NUMBER => Jsonb::Number(read_numeric(read_sized(rest)?)?),
-        jsonb_tag::STRING => Jsonb::String(text(rest)?),
-        jsonb_tag::ARRAY => {
-            let count = read_varint(rest)?;
-            Jsonb::Array((0..count).map(|_| read_jsonb(rest)).collect::<Option<_>>()?)
-        }
-        jsonb_tag::OBJECT => {
-            let count = read_varint(rest)?;
-            // A damaged count must not reserve much.
-            let mut entries = Vec::with_capacity(count.min(64) as usize);
-            for _ in 0..count {
-                entries.push((text(rest)?, read_jsonb(rest)?));
-            }
-            Jsonb::object(entries)
-        }
-        _ => return None,
-    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Most documents that a statement reads are only printed, stored again, or asked for a field. So one that comes from a row keeps
 //! its [payload](crate::codec), and builds its tree only if something needs that.
 
-use crate::codec::read_jsonb;
+use crate::jsonb_codec::read_jsonb;
 use crate::{Jsonb, json, stored_jsonb};
 use std::fmt;
 use std::ops::Deref;

@@ -1,6 +1,7 @@
 //! Reads the [payload](crate::codec) of a jsonb value in place, without building its tree.
 
-use crate::codec::{jsonb_tag, read_numeric};
+use crate::jsonb_codec::jsonb_tag;
+use crate::numeric_codec::read_numeric;
 use crate::varint::{read_sized, read_varint};
 use crate::{Jsonb, json};
 use std::borrow::Cow;
