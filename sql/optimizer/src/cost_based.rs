@@ -9,7 +9,7 @@ use crate::steps::{as_written, cheapest};
 use crate::switches::Decider;
 use catalog::TableDescriptor;
 use expr::Expr;
-use plan::conditions::has_switch;
+use plan::conditions::{has_switch, never_holds};
 use plan::optimize::{Choice, Environment, Optimizer, Plans};
 use plan::physical::{Estimate, Node};
 use plan::{Access, Rel, SortKey};
@@ -59,7 +59,12 @@ impl Optimizer for CostBased {
     }
 
     fn decided(&self, condition: &Expr, env: Environment<'_>) -> Vec<Expr> {
-        Decider::new(env.eval).conjuncts(condition.clone().into_conjuncts())
+        let mut conjuncts = Decider::new(env.eval).conjuncts(condition.clone().into_conjuncts());
+        if conjuncts.iter().any(never_holds) {
+            return vec![Expr::bool(false)];
+        }
+        conjuncts.retain(|conjunct| conjunct.as_const().is_none());
+        conjuncts
     }
 
     fn estimate_access(

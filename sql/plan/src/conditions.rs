@@ -85,6 +85,11 @@ fn plain(expr: &Expr) -> Expr {
     plain
 }
 
+/// Whether `condition` is the constant false or NULL.
+pub fn never_holds(condition: &Expr) -> bool {
+    condition.as_const().is_some_and(|value| value.as_bool() != Some(true))
+}
+
 /// Whether `condition` has an OR, a CASE or a COALESCE that parameters can decide.
 pub fn has_switch(condition: &Expr) -> bool {
     let decides = |branch: &Expr| match branch {

@@ -125,6 +125,9 @@ pub(super) async fn find<'p>(
             let Some((access, filter)) = access_of(&plan.table, source, ctx)? else {
                 return Ok(targets);
             };
+            if filter.as_deref().is_some_and(plan::conditions::never_holds) {
+                return Ok(targets);
+            }
             // A lock would also find a row that another part of a WITH, or a routine, has inserted.
             let has_called = ctx.calls_routines && ctx.txn.statement().pinned.is_some();
             let is_plain = ctx.unseen.is_none() && !has_called && targets.key_changes.is_none();

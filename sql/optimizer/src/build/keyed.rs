@@ -70,10 +70,13 @@ impl Builder<'_> {
             return Ok(None);
         };
         self.drivers.push(Driver { col: table.own.start, read });
+        let keyed_reads = self.keyed_reads;
         self.loops += 1;
         let built = self.tree(&member.tree, Wanted::default());
         self.loops -= 1;
         self.drivers.pop();
+        // The plans around it do not depend on these key rows.
+        self.keyed_reads = keyed_reads;
         Ok(Some(Keyed { built: built?, key_cols }))
     }
 

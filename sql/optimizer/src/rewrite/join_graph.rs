@@ -10,7 +10,7 @@
 use crate::conditions::{comparison, equal_dates, equality, factored, is_hashable, terms_of};
 use crate::logical::{Apply, Col, Joins, Logical, Member};
 use expr::{Comparison, EvalContext, Expr};
-use plan::conditions::{reads, rejects_nulls};
+use plan::conditions::{never_holds, reads, rejects_nulls};
 use plan::physical::JoinType;
 use syntax::Result;
 
@@ -60,7 +60,7 @@ pub(super) fn push(
         };
         let (own, rest): (Vec<Expr>, Vec<Expr>) = match members[at].kind {
             JoinType::Inner => std::mem::take(conjuncts).into_iter().partition(is_own),
-            _ => members[at].on.iter().cloned().partition(is_own),
+            _ => members[at].on.iter().cloned().partition(|own| is_own(own) || never_holds(own)),
         };
         let member = &mut members[at];
         *if member.kind == JoinType::Inner { &mut *conjuncts } else { &mut member.on } = rest;
