@@ -2,7 +2,7 @@
 
 use crate::keys::key_column;
 use datum::{ColumnType, SqlType};
-use expr::{BoolTest, Expr, Volatility};
+use expr::{BoolTest, EvalContext, Expr, Volatility};
 use std::sync::Arc;
 
 /// Whether `expr` reads a column for which `test` holds.
@@ -88,6 +88,17 @@ fn plain(expr: &Expr) -> Expr {
 /// Whether `condition` is the constant false or NULL.
 pub fn never_holds(condition: &Expr) -> bool {
     condition.as_const().is_some_and(|value| value.as_bool() != Some(true))
+}
+
+/// Whether a term of `filter` that reads no column rejects all rows. No key may be computed then: the term may guard it from an error.
+pub fn rejects_all(filter: &Expr, eval: &EvalContext<'_>) -> bool {
+    let terms = match filter {
+        Expr::And(terms) => terms.as_slice(),
+        other => std::slice::from_ref(other),
+    };
+    let is_fixed =
+        |term: &Expr| !reads(term, |_| true) && !term.is_volatile() && !term.calls_routine();
+    terms.iter().any(|term| is_fixed(term) && term.holds(&[], eval).is_ok_and(|holds| !holds))
 }
 
 /// Whether `condition` has an OR, a CASE or a COALESCE that parameters can decide.

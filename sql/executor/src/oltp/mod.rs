@@ -27,6 +27,7 @@ use async_trait::async_trait;
 use core_domain::{LockMode, LockedValue, ReadAt};
 use datum::Datum;
 use expr::{EvalContext, Expr, Needs};
+use plan::conditions::rejects_all;
 use plan::{Access, OltpPlan, SortKey};
 use sql_base::Row;
 use sql_base::memory::{Computed, Kept, batch_bytes_max, row_bytes};
@@ -43,7 +44,7 @@ pub async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowSt
         let rows = computed_rows(plan, &mut window, ctx).await?;
         return Ok(RowStream::ready(rows));
     };
-    if window.is_over() {
+    if window.is_over() || plan.filter.as_ref().is_some_and(|filter| rejects_all(filter, &eval)) {
         return Ok(RowStream::ready(Vec::new()));
     }
     let code = ctx.code(table)?;

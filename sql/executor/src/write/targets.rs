@@ -125,7 +125,10 @@ pub(super) async fn find<'p>(
             let Some((access, filter)) = access_of(&plan.table, source, ctx)? else {
                 return Ok(targets);
             };
-            if filter.as_deref().is_some_and(plan::conditions::never_holds) {
+            if filter
+                .as_deref()
+                .is_some_and(|filter| plan::conditions::rejects_all(filter, &ctx.eval()))
+            {
                 return Ok(targets);
             }
             // A lock would also find a row that another part of a WITH, or a routine, has inserted.
