@@ -3,7 +3,10 @@
 //! A cursor is opened by evaluating the plan's key expressions once. It then answers pages of rows in the access's
 //! order. Of a filter it tests only what needs no decoding; it takes no locks.
 
+mod entry_filter;
 mod search;
+
+pub use entry_filter::EntryFilter;
 
 use crate::displaced::{self, Shown};
 use crate::execution::ExecContext;
@@ -87,6 +90,7 @@ pub struct Cursor {
     /// What was asked of a secondary index, ascending.
     asked: Vec<Span>,
     filter: Option<Arc<StoredFilter>>,
+    pub entry_filter: Option<Arc<EntryFilter>>,
     /// Of a search of inverted indexes.
     recheck: Option<Box<Recheck>>,
     /// It is asked before the store; or else it `records` what the store answers.
@@ -226,6 +230,7 @@ impl Cursor {
             covering: false,
             asked,
             filter: None,
+            entry_filter: None,
             recheck: None,
             prefetched: None,
             records: false,
@@ -288,7 +293,17 @@ impl Cursor {
         if matches!(self.source, Source::Spans(_)) {
             let (stored, _) = StoredFilter::split(filter, Some(ordinals), &self.code, &ctx.eval());
             self.push_down(Arc::new(stored));
+            self.entry_filter = self.entry_filter_of(filter, &ctx.eval());
         }
+    }
+
+    /// The part of `filter` that spares it the fetch of rows.
+    pub fn entry_filter_of(
+        &self,
+        filter: Option<&Expr>,
+        eval: &EvalContext<'_>,
+    ) -> Option<Arc<EntryFilter>> {
+        EntryFilter::new(filter?, &self.code, self.index.filter(|_| self.fetches_rows())?, eval)
     }
 
     /// Leaves out the first `rows`. Of those that a scan of an index finds, it reads only the entries. It must have no filter.
@@ -369,7 +384,7 @@ impl Cursor {
     pub(crate) fn go_on_at(&mut self, read_at: ReadAt) {
         self.read_at = read_at;
         // An entry does not tell whether its row has been written since.
-        self.covering = false;
+        (self.covering, self.entry_filter) = (false, None);
         if let Source::Branches(branches) = &mut self.source {
             branches.iter_mut().for_each(|branch| branch.go_on_at(read_at));
         }
@@ -694,9 +709,15 @@ impl Cursor {
         if self.covering {
             return Ok(Hits::new(entries, Some(index)));
         }
-        let keys = &self.code.indexes[index].keys;
-        let row_keys = entries.iter().map(|(entry, value)| keys.row_key(entry, value));
-        let row_keys = row_keys.collect::<Result<Vec<Key>, _>>()?;
+        let (keys, count) = (&self.code.indexes[index].keys, entries.len());
+        let row_keys: Vec<Key> = match &self.entry_filter {
+            Some(filter) => filter.row_keys(entries, &self.code, &ctx.eval())?,
+            None => entries
+                .iter()
+                .map(|(entry, value)| keys.row_key(entry, value))
+                .collect::<Result<_, _>>()?,
+        };
+        self.counts.removed += (count - row_keys.len()) as u64;
         Ok(Hits::new(self.get(ctx, row_keys).await?, None))
     }
 

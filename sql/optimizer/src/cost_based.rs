@@ -4,7 +4,8 @@ use crate::cache::Cache;
 use crate::cost::Wanted;
 use crate::estimate::Estimator;
 use crate::logical::{Columns, Scan};
-use crate::read;
+use crate::plain_conditions::plain;
+use crate::read::{self, skip_scans};
 use crate::steps::{as_written, cheapest};
 use crate::switches::Decider;
 use catalog::TableDescriptor;
@@ -36,6 +37,7 @@ impl Optimizer for CostBased {
         env: Environment<'_>,
     ) -> Choice {
         let mut columns = Columns::default();
+        let conjuncts = conjuncts.into_iter().map(plain).flat_map(Expr::into_conjuncts).collect();
         let scan = Scan { conjuncts, ..columns.add_table(table, &[]) };
         let estimator = Estimator::new(&columns, env);
         // Without a row count, an order that saves the sort is taken to be wanted for its first rows.
@@ -47,6 +49,8 @@ impl Optimizer for CostBased {
         let has_rivals = best.rivals > 0
             || ((may_be_partial || may_be_computed) && !scan.conjuncts.is_empty())
             || (may_be_computed && !order.is_empty())
+            || (best.path.used.is_empty()
+                && skip_scans::candidates(table, &scan.conjuncts).next().is_some())
             || scan.conjuncts.iter().any(has_switch);
         Choice {
             filter: best.filter(&scan),

@@ -9,6 +9,7 @@ mod searches;
 use crate::access::terms::as_pattern;
 use crate::conditions::asserted;
 use crate::logical::{Col, Columns, Query, Scan};
+use crate::plain_conditions::{as_range_test, plain};
 use catalog::TableDescriptor;
 use catalog::statistics::{ColumnStatistics, TableStatistics};
 use datum::{Datum, SqlType, compare_as};
@@ -51,6 +52,9 @@ const SAMPLED_FUNCTIONS: [&str; 12] = [
     "%",
 ];
 const SAMPLED_BYTES_MAX: usize = 256;
+/// A value is computed for an estimate if it calls only these, or makes a range.
+const CHEAP_FUNCTIONS: [&str; 8] =
+    ["+", "-", "||", "date_trunc", "lower", "upper", "lower_inf", "upper_inf"];
 /// Of a longer IN list or OR, so many items are looked at.
 const ITEMS_MAX: usize = 16;
 
@@ -108,6 +112,15 @@ impl<'a> Estimator<'a> {
     /// The bytes of a stored column in an average row. `None` for other columns, and without statistics.
     pub fn column_bytes(&self, col: Col) -> Option<f64> {
         self.of_column(col).map(|(known, _)| known.bytes * (1.0 - known.null_fraction))
+    }
+
+    /// The common values of a stored column, with NULL if it has any, and the share of the rows that have another value.
+    pub fn common_values(&self, col: Col) -> Option<(Arc<[Datum]>, f64)> {
+        let (known, _) = self.of_column(col)?;
+        let null = (known.null_fraction > 0.0).then_some(Datum::Null);
+        let values = known.common.iter().map(|(value, _)| value.clone()).chain(null).collect();
+        let share: f64 = known.common.iter().map(|(_, share)| share).sum();
+        Some((values, (1.0 - known.null_fraction - share).max(0.0)))
     }
 
     /// The rows of the table that `expr` is a column of.
@@ -201,18 +214,26 @@ impl<'a> Estimator<'a> {
 
     fn condition(&self, condition: &Expr, is_local: &dyn Fn(Col) -> bool) -> f64 {
         let of = |part: &Expr| self.selectivity([part], is_local);
+        let of_operand = |part: &Expr| match as_range_test(part) {
+            Some(_) => of(&plain(part.clone())),
+            None => of(part),
+        };
         let negated = |share: f64, negated: bool| if negated { 1.0 - share } else { share };
         match condition {
             _ if !reads(condition, is_local) => 1.0,
-            _ if let Some(inner) = asserted(condition) => of(inner),
+            _ if let Some(inner) = asserted(condition) => of_operand(inner),
+            // Its bounds stand beside it.
+            _ if as_range_test(condition).is_some() => 1.0,
             Expr::And(all) => self.selectivity(all, is_local),
             Expr::Or(all) => {
                 let seen = all.len().min(ITEMS_MAX);
                 let none: f64 = all[..seen].iter().map(|branch| 1.0 - of(branch)).product();
                 1.0 - none.powf(all.len() as f64 / seen as f64)
             }
-            Expr::Not(arg) => 1.0 - of(arg),
-            Expr::IsBool { arg, test: BoolTest::True, negated: not } => negated(of(arg), *not),
+            Expr::Not(arg) => 1.0 - of_operand(arg),
+            Expr::IsBool { arg, test: BoolTest::True, negated: not } => {
+                negated(of_operand(arg), *not)
+            }
             Expr::Column { .. } => self.equal(condition, Some(Datum::Bool(true))),
             Expr::IsNull { arg, negated: not } => {
                 let known = key_column(arg).and_then(|col| self.of_column(col));
@@ -389,8 +410,8 @@ impl<'a> Estimator<'a> {
         let is_costly = |part: &Expr| match part {
             Expr::Column { .. } => true,
             Expr::Call { func, args, .. } => {
-                let is_cheap =
-                    matches!(func.def.name, "+" | "-" | "||" | "date_trunc" | "lower" | "upper");
+                let is_cheap = CHEAP_FUNCTIONS.contains(&func.def.name)
+                    || matches!(func.ty.ty, SqlType::Range(_));
                 func.def.reads_session || !(args.is_empty() || is_cheap)
             }
             _ => false,

@@ -10,6 +10,7 @@ use crate::decorrelate;
 use crate::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
+use crate::plain_conditions::plain;
 use crate::switches::Decider;
 use datum::SqlType;
 use expr::work::STEP;
@@ -510,7 +511,7 @@ impl Importer<'_> {
     /// The conditions that a row must meet for `predicate`, as this execution's parameters leave them.
     fn conjuncts(&self, predicate: &Expr, row: &[Expr]) -> Vec<Expr> {
         let conjuncts = self.decider.conjuncts(self.translated(predicate, row).into_conjuncts());
-        conjuncts.into_iter().flat_map(conjuncts_of).collect()
+        conjuncts.into_iter().map(plain).flat_map(conjuncts_of).collect()
     }
 
     fn sort_keys(&self, keys: &[SortKey], row: &[Expr]) -> Vec<SortKey> {

@@ -20,6 +20,7 @@
 //! logical            the tree; every column has one number in the whole query
 //! partition_pruning  the partitions that a plan was made for
 //! switches           conditions that parameters turn off
+//! plain_conditions   negations and range tests as plain comparisons
 //! conditions         conditions made from others
 //! ```
 //!
@@ -38,6 +39,7 @@ mod import;
 mod logical;
 mod partition_pruning;
 mod partitions;
+mod plain_conditions;
 mod prune;
 mod read;
 mod rewrite;

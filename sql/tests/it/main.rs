@@ -17,6 +17,7 @@ mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;
 mod index_checks;
+mod index_paths;
 mod kernels;
 mod large_statements;
 mod large_values;

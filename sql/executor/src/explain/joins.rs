@@ -177,7 +177,7 @@ fn is_index_condition(read: &Read, left: &Expr, right: &Expr) -> bool {
 fn equal_to(part: &KeyPart) -> Option<&Expr> {
     match part {
         KeyPart::Equal(value) => Some(value),
-        KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+        KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull | KeyPart::Skip(_) => None,
     }
 }
 

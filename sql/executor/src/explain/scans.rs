@@ -242,6 +242,7 @@ fn range_conditions(
             KeyPart::OneOf(values) => format!("({key} IN ({}))", printer.list(values)),
             KeyPart::AnyOf(array) => format!("({key} = ANY ({}))", printer.print(array)),
             KeyPart::IsNull => format!("({key} IS NULL)"),
+            KeyPart::Skip(_) => continue,
         });
     }
     let rest = keys.get(range.prefix.len()..).unwrap_or_default();

@@ -17,9 +17,11 @@ pub use merge::Merge;
 use crate::hits::Hits;
 use crate::large_values::ValueReader;
 use crate::table_code::TableCode;
+use catalog::keys::IndexKeys;
 use datum::Datum;
 use expr::{EvalContext, Expr, Needs};
 use plan::access::inverted::{Postings, Search, TermQuery};
+use plan::access::spans::KeyValues;
 use sql_error::SqlResult;
 
 /// The condition of a search, for the rows that its terms do not decide.
@@ -67,9 +69,25 @@ fn evaluate_for(
             });
             // The key's expression may fail for the rows that a partial index leaves out.
             let tests = own.predicate.iter().cloned().chain([test]).collect();
-            Ok((own.query(code.table.id, &value, eval)?, Expr::conjunction(tests)))
+            let index = code.index(own.index)?;
+            let query = match index.index.is_ordered() {
+                true => {
+                    entries_with(Expr::Const(value, own.value.ty().clone()), &index.keys, eval)?
+                }
+                false => own.query(code.table.id, &value, eval)?,
+            };
+            Ok((query, Expr::conjunction(tests)))
         }
     }
+}
+
+/// The entries of an ordered index on one column that have `value`.
+fn entries_with(value: Expr, keys: &IndexKeys, eval: &EvalContext<'_>) -> SqlResult<TermQuery> {
+    let prefix = KeyValues { keys, row: &[], eval }.key(&[value])?;
+    Ok(prefix.map_or(TermQuery::NOTHING, |prefix| TermQuery {
+        postings: Postings::Term(prefix),
+        is_exact: true,
+    }))
 }
 
 impl Recheck {

@@ -5,7 +5,7 @@ mod cached;
 pub use cached::Use;
 
 use super::read_sizes::ReadSizes;
-use crate::access::Cursor;
+use crate::access::{Cursor, EntryFilter};
 use crate::calls;
 use crate::execution::{Batch, ColumnScan, Operator, QueryContext, SharedScan};
 use crate::hits::{Hit, Hits};
@@ -46,6 +46,7 @@ pub struct Reader {
 struct Filter {
     code: Arc<TableCode>,
     stored: Arc<StoredFilter>,
+    of_entries: OnceLock<Option<Arc<EntryFilter>>>,
     /// What is left to test of a stored row.
     of_row: Option<Condition>,
     /// For an index entry, and for a row with external values. It is made when it is first needed.
@@ -96,6 +97,7 @@ impl Reader {
                     code,
                     stored: Arc::new(stored),
                     of_row: rest.map(|rest| Condition::new(rest, context)),
+                    of_entries: OnceLock::new(),
                     whole: OnceLock::new(),
                 })
             }
@@ -103,6 +105,8 @@ impl Reader {
         let mut cursor =
             Cursor::for_rows(&self.plan.access, &filter.code, rows, &eval, exec.read_at)?;
         cursor.push_down(filter.stored.clone());
+        let of_entries = || cursor.entry_filter_of(self.plan.filter.as_ref(), &eval);
+        cursor.entry_filter = filter.of_entries.get_or_init(of_entries).clone();
         cursor.prefetched.clone_from(&context.prefetched);
         (self.cursor, self.hits) = (Some(cursor), Hits::default());
         self.page_sizes = ReadSizes::default();
@@ -151,7 +155,11 @@ impl Reader {
         let wanted = wanted.min(FIRST_PAGE_ROWS_MAX);
         let share = (PAGE_ROWS_MAX / context.open_reads).max(SHARED_PAGE_ROWS_MIN);
         let rows_max = self.page_sizes.next(context, wanted, PAGE_GROWTH, share);
+        let removed_before = cursor.counts.removed;
         let hits = cursor.hits(&context.exec, rows_max).await?;
+        if cursor.entry_filter.is_some() {
+            self.page_sizes.count((cursor.counts.removed - removed_before) as usize, 0);
+        }
         Ok(hits.map(|hits| self.hits = hits).is_some())
     }
 

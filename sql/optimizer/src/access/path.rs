@@ -7,10 +7,12 @@ use super::expressions::replace_indexed;
 use super::terms::{FOREIGN, Term, is_ordered_by, terms};
 use catalog::table::ROWS_INDEX;
 use catalog::{IndexDescriptor, IndexState, RowKey, TableDescriptor};
-use datum::memcmp;
+use datum::Datum;
 use expr::Expr;
+use plan::access::entries::EntryColumns;
 use plan::keys::encode_alike;
 use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
+use std::sync::Arc;
 
 /// Lists on several columns multiply; further columns are left to the filter beyond this many combinations.
 const COMBINATIONS_MAX: usize = 10_000;
@@ -21,6 +23,8 @@ pub(crate) struct Path {
     pub used: Vec<usize>,
     /// Those that need no test on its rows.
     pub guaranteed: Vec<usize>,
+    /// Further conjuncts that are tested on its entries, before their rows are fetched.
+    pub on_entries: Vec<usize>,
     /// So many of the wanted sort keys are in order.
     pub sorted: usize,
     /// No two rows agree in those keys, unless the transaction has reused a unique value.
@@ -48,8 +52,16 @@ impl Path {
     }
 
     pub fn new(access: Access) -> Self {
-        let (used, guaranteed) = (Vec::new(), Vec::new());
-        Self { access, used, guaranteed, sorted: 0, is_total_order: false, predicate: None }
+        let (used, guaranteed, on_entries) = Default::default();
+        Self {
+            access,
+            used,
+            guaranteed,
+            on_entries,
+            sorted: 0,
+            is_total_order: false,
+            predicate: None,
+        }
     }
 
     /// As one branch of a union.
@@ -116,15 +128,32 @@ impl Request<'_> {
             replace_indexed(expr, &indexed, first);
         }
         let table = self.table.with_keys_of(index);
-        // Entries never stand in for rows, since what is read of them is not rewritten.
+        // Entries are never tested and never stand in for rows, since what is read of them is not rewritten.
         let widened =
             Request { table: &table, conjuncts: &conjuncts, order: &order, columns: None, ..*self };
-        Some(widened.through(table.index_by_id(index.id)?, predicate))
+        Some(Path {
+            on_entries: Vec::new(),
+            ..widened.through(table.index_by_id(index.id)?, predicate)
+        })
+    }
+
+    /// A skip scan, if conditions narrow the second column of `index` and not its first. `common`: values of the first.
+    pub fn skipping(&self, index: &IndexDescriptor, common: Arc<[Datum]>) -> Option<Path> {
+        let mut path = Path::full_scan();
+        let mut range = self.range(index, Some(common), &mut path);
+        let is_narrowed = range.prefix.len() > 1
+            || range.bounds.iter().any(|own| !matches!(own, KeyBound::NotNull));
+        if !is_narrowed || !self.range(index, None, &mut Path::full_scan()).is_everything() {
+            return None;
+        }
+        range.is_unique = false;
+        path.guaranteed.clear();
+        Some(self.finished(index, range, path))
     }
 
     fn through(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Path {
         let mut path = Path::full_scan();
-        let mut range = self.range(index, &mut path);
+        let mut range = self.range(index, None, &mut path);
         if let Some(predicate) = &predicate {
             let own = predicate.clone().into_conjuncts();
             let same = (0..self.conjuncts.len()).filter(|at| own.contains(&self.conjuncts[*at]));
@@ -132,21 +161,41 @@ impl Request<'_> {
         }
         path.predicate = predicate;
         self.follow_order(index, &mut range, &mut path);
+        self.finished(index, range, path)
+    }
+
+    /// Gives `path` its access.
+    fn finished(&self, index: &IndexDescriptor, range: KeyRange, mut path: Path) -> Path {
+        let entries =
+            (index.id != ROWS_INDEX).then(|| EntryColumns::of_index(self.table, index)).flatten();
+        let covering = entries.as_ref().is_some_and(|own| self.reads_only(own, &path.guaranteed));
+        if let Some(entries) = entries.filter(|_| !covering && !range.is_unique) {
+            let open = (0..self.conjuncts.len())
+                .filter(|at| !path.used.contains(at) && !path.guaranteed.contains(at));
+            path.on_entries = open.filter(|at| entries.can_test(&self.conjuncts[*at])).collect();
+        }
         path.access = match self.whole_row_key(index, &range) {
             Some(key) => Access::PkGet { key },
-            None => Access::Index { covering: self.covers(index, &path.guaranteed), range },
+            None => Access::Index { covering, range },
         };
         path
     }
 
-    fn range(&self, index: &IndexDescriptor, path: &mut Path) -> KeyRange {
+    /// `skipped`: the common values of the first column, for a skip scan.
+    fn range(
+        &self,
+        index: &IndexDescriptor,
+        skipped: Option<Arc<[Datum]>>,
+        path: &mut Path,
+    ) -> KeyRange {
         let ordinals = self.table.index_ordinals(index);
         let mut range = KeyRange::all(index.id);
         let mut note = |conjunct: usize, is_exact: bool| {
             path.used.push(conjunct);
             path.guaranteed.extend(is_exact.then_some(conjunct));
         };
-        let mut combinations = 1_usize;
+        let mut combinations = skipped.as_ref().map_or(1, |common| common.len());
+        range.prefix.extend(skipped.map(KeyPart::Skip));
         let collators: Vec<_> = index
             .collations
             .last()
@@ -154,7 +203,7 @@ impl Request<'_> {
             .flat_map(|last| 0..=last.at)
             .map(|at| index.collator(at))
             .collect();
-        for (at, ordinal) in ordinals.iter().enumerate() {
+        for (at, ordinal) in ordinals.iter().enumerate().skip(range.prefix.len()) {
             let descending = index.columns[at].descending;
             let alike = index.columns[at + 1..].iter().take_while(|c| c.descending == descending);
             let following = &ordinals[at + 1..][..alike.count()];
@@ -201,7 +250,7 @@ impl Request<'_> {
                 let ty = &self.table.columns[ordinal].ty.ty;
                 encode_alike(value.sql_type(), ty).then(|| value.clone())
             }
-            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull | KeyPart::Skip(_) => None,
         };
         range.prefix.iter().zip(self.table.index_ordinals(index)).map(value).collect()
     }
@@ -273,31 +322,13 @@ impl Request<'_> {
         ordinals.iter().all(|ordinal| self.table.columns[*ordinal].not_null)
     }
 
-    /// Whether the entries of a secondary index hold all that is read.
-    fn covers(&self, index: &IndexDescriptor, guaranteed: &[usize]) -> bool {
-        let (held, included) =
-            (self.table.index_ordinals(index), self.table.included_ordinals(index));
-        index.id != ROWS_INDEX && self.reads_only(held, &included, guaranteed)
-    }
-
-    /// Whether keys with the columns `held` and those of the row key, and a value with `included`, hold all that is read.
-    pub fn reads_only(
-        &self,
-        mut held: Vec<usize>,
-        included: &[usize],
-        guaranteed: &[usize],
-    ) -> bool {
+    /// Whether `entries` hold all that is read.
+    pub fn reads_only(&self, entries: &EntryColumns<'_>, guaranteed: &[usize]) -> bool {
         let Some(columns) = self.columns else { return false };
-        held.extend(self.table.row_key_ordinals());
         let tested = self.conjuncts.iter().enumerate().filter(|(at, _)| !guaranteed.contains(at));
         let tested = tested.flat_map(|(_, conjunct)| conjunct.columns());
-        tested.chain(columns.iter().copied()).filter(|column| *column < FOREIGN).all(|ordinal| {
-            // The hidden row id is in every entry. Some types lose detail in keys: 1.0 and 1.00.
-            let Some(column) = self.table.columns.get(ordinal) else { return true };
-            included.contains(&ordinal)
-                || held.contains(&ordinal)
-                    && memcmp::is_lossless(&column.ty)
-                    && !self.table.has_nondeterministic_key(column)
-        })
+        tested
+            .chain(columns.iter().copied())
+            .all(|ordinal| ordinal >= FOREIGN || entries.has(ordinal))
     }
 }

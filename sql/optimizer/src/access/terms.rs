@@ -226,14 +226,14 @@ impl Terms {
         match &self.part.as_ref()?.value {
             KeyPart::Equal(value) => Some(std::slice::from_ref(value)),
             KeyPart::OneOf(values) => Some(values),
-            KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+            KeyPart::AnyOf(_) | KeyPart::IsNull | KeyPart::Skip(_) => None,
         }
     }
 
     fn comparisons(&self) -> impl Iterator<Item = (Comparison, &Expr)> {
         let equal = self.part.iter().filter_map(|part| match &part.value {
             KeyPart::Equal(value) => Some((Comparison::Eq, value)),
-            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull => None,
+            KeyPart::OneOf(_) | KeyPart::AnyOf(_) | KeyPart::IsNull | KeyPart::Skip(_) => None,
         });
         equal.chain(self.bounds.iter().filter_map(|bound| match &bound.value {
             KeyBound::Compare(op, value) => Some((*op, value)),

@@ -11,6 +11,7 @@ use crate::estimate::Estimator;
 use crate::logical::Scan;
 use catalog::index_method::TermClass;
 use plan::Access;
+use plan::access::entries::EntryColumns;
 use plan::access::inverted::{InvertedScan, Match, Postings, Search};
 use plan::physical::{Estimate, bounded};
 
@@ -51,8 +52,8 @@ pub(super) fn path(
     let guaranteed: Vec<usize> =
         found.iter().filter(|own| own.is_whole).map(|own| own.conjunct).collect();
     let search = Search::All(found.into_iter().map(|own| own.search).collect());
-    let inverted =
-        InvertedScan { search, covering: by_ordinal.reads_only(Vec::new(), &[], &guaranteed) };
+    let covering = by_ordinal.reads_only(&EntryColumns::of_row_key(by_ordinal.table), &guaranteed);
+    let inverted = InvertedScan { search, covering };
     let estimate = cost_of(estimator, scan, &inverted, share);
     let sorted = by_ordinal.sorted_by_row_key();
     Some((

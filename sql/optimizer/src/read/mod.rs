@@ -1,7 +1,9 @@
 //! The cheapest way to the rows of one table.
 
+mod intersection;
 mod inverted;
 mod nearest;
+pub(crate) mod skip_scans;
 
 use crate::access::path::{self, Path};
 use crate::access::terms::FOREIGN;
@@ -10,9 +12,11 @@ use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
 use crate::import;
 use crate::logical::{Col, Scan};
+use crate::plain_conditions::plain;
 use catalog::IndexDescriptor;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
+use plan::access::entries::has_long_list;
 use plan::optimize::Executor;
 use plan::physical::{Estimate, bounded};
 use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
@@ -93,7 +97,7 @@ pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
     if estimator.env.options.avoids_indexes {
         priced.push((
             Path::full_scan(),
-            range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), false, table_rows),
+            range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), 0.0, table_rows),
         ));
     } else {
         priced = paths(estimator, request);
@@ -170,11 +174,13 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
     let order: Vec<SortKey> = request.wanted.order.iter().map(key).collect();
     let predicate_of = |index: &IndexDescriptor| {
         let mut predicate = estimator.env.tables.index_predicate(table, index.id)?;
-        // A query's conditions have their constants folded, as in `x % 10::bigint`.
-        if !implies(&conjuncts, &predicate) {
-            predicate.transform(&mut |part| import::fold(part, estimator.env.eval));
+        let as_written = plain(predicate.clone());
+        if implies(&conjuncts, &as_written) {
+            return Some(as_written);
         }
-        Some(predicate)
+        // A query's conditions have their constants folded, as in `x % 10::bigint`.
+        predicate.transform(&mut |part| import::fold(part, estimator.env.eval));
+        Some(plain(predicate))
     };
     let expressions_of =
         |index: &IndexDescriptor| estimator.env.tables.index_expressions(table, index.id);
@@ -187,27 +193,46 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
         predicate_of: &predicate_of,
         expressions_of: &expressions_of,
     };
-    let priced = found.paths().into_iter().map(|path| {
-        let used = path.used.iter().map(|at| request.conjunct(*at));
-        let used = used.filter(|conjunct| !estimator.lacks_prefix(conjunct));
-        let predicate = path.predicate.clone().map(|mut predicate| {
-            predicate.map_columns(&|ordinal| scan.cols.start + ordinal);
-            predicate
+    let whole = found.paths();
+    let skipping = if whole[0].used.is_empty() {
+        skip_scans::paths(estimator, scan, &found)
+    } else {
+        Vec::new()
+    };
+    let priced =
+        whole.into_iter().map(|path| (path, 0.0)).chain(skipping).map(|(path, in_gaps)| {
+            let cost = path_cost(estimator, request, &path, in_gaps);
+            (path, cost)
         });
-        let read =
-            estimator.table_rows(scan.table) * estimator.of_scan(scan, used.chain(&predicate));
-        let cost = match &path.access {
-            Access::Index { range, covering } => {
-                range_cost(estimator, scan, range, *covering, read)
-            }
-            _ => one_row(estimator, scan),
-        };
-        (path, cost)
-    });
     priced
         .chain(inverted::path(estimator, request, &found))
+        .chain(intersection::path(estimator, request, &found))
         .chain(nearest::path(estimator, request, &found))
         .collect()
+}
+
+/// Of a path through one ordered index. `in_gaps`: the share of the table that a skip scan reads whatever its conditions are.
+fn path_cost(
+    estimator: &Estimator<'_>,
+    request: &Request<'_>,
+    path: &Path,
+    in_gaps: f64,
+) -> Estimate {
+    let scan = request.scan;
+    let Access::Index { range, covering } = &path.access else { return one_row(estimator, scan) };
+    let used = path.used.iter().map(|at| request.conjunct(*at));
+    let used = used.filter(|conjunct| !estimator.lacks_prefix(conjunct));
+    let predicate = path.predicate.clone().map(|mut predicate| {
+        predicate.map_columns(&|ordinal| scan.cols.start + ordinal);
+        predicate
+    });
+    let share = estimator.of_scan(scan, used.chain(&predicate));
+    let read = estimator.table_rows(scan.table) * (share + in_gaps).min(1.0);
+    let tested = path.on_entries.iter().filter_map(|at| scan.conjuncts.get(*at));
+    let tested =
+        tested.filter(|own| !has_long_list(own, &|array| estimator.length(array) as usize));
+    let fetched = if *covering { 0.0 } else { estimator.of_scan(scan, tested) };
+    range_cost(estimator, scan, range, fetched, read)
 }
 
 /// Of an access whose conditions are no longer at hand: they are made again from its keys.
@@ -227,6 +252,7 @@ pub(crate) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
                 KeyPart::IsNull => {
                     conjuncts.push(Expr::IsNull { arg: Box::new(column), negated: false })
                 }
+                KeyPart::Skip(_) => {}
                 KeyPart::OneOf(list) => values *= list.len() as f64 / estimator.distinct(&column),
                 KeyPart::AnyOf(array) => {
                     values *= estimator.length(array) / estimator.distinct(&column)
@@ -245,7 +271,7 @@ pub(crate) fn estimate_access(estimator: &Estimator<'_>, scan: &Scan, access: &A
         let rows = estimator.table_rows(scan.table)
             * values.min(1.0)
             * estimator.of_scan(scan, &conjuncts);
-        range_cost(estimator, scan, range, covering, rows)
+        range_cost(estimator, scan, range, if covering { 0.0 } else { 1.0 }, rows)
     };
     match access {
         Access::Values(_) | Access::PkGet { .. } => one_row(estimator, scan),
@@ -270,18 +296,19 @@ pub(crate) fn one_row(estimator: &Estimator<'_>, scan: &Scan) -> Estimate {
     Estimate { rows: 1.0, startup: total, total }
 }
 
-/// Of reading `rows` entries of a range, and their rows.
+/// Of reading `rows` entries of a range. `fetched`: the share of a secondary index's entries whose rows are read too.
 fn range_cost(
     estimator: &Estimator<'_>,
     scan: &Scan,
     range: &KeyRange,
-    covering: bool,
+    fetched: f64,
     rows: f64,
 ) -> Estimate {
     let values = range.prefix.iter().map(|part| match part {
         KeyPart::Equal(_) | KeyPart::IsNull => 1.0,
         KeyPart::OneOf(values) => values.len() as f64,
         KeyPart::AnyOf(array) => estimator.length(array),
+        KeyPart::Skip(_) => part.count() as f64,
     });
     let spans = bounded(values.product());
     let rows = bounded(if range.is_unique { rows.min(spans) } else { rows });
@@ -297,8 +324,8 @@ fn range_cost(
     };
     let startup = jump + miss;
     let mut total = spans * startup + rows * each;
-    if is_secondary && !covering {
-        total += rows * one_row(estimator, scan).total;
+    if is_secondary {
+        total += fetched * rows * one_row(estimator, scan).total;
     }
     if range.is_everything() && rows >= estimator.table_rows(scan.table) {
         total += cost::FULL_SCAN_RISK_ROWS * cost::SCANNED_ROW;

@@ -6,16 +6,19 @@
 //! Key expressions read no column of the table. They are constants, parameters and stable functions of these; in a
 //! lookup join they also read the left row. Their type may differ from the key column's: see `access::spans`.
 
+pub mod entries;
 pub mod inverted;
 pub mod nearest;
 pub mod spans;
 
 use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
+use datum::Datum;
 use expr::{Comparison, Expr};
 use inverted::InvertedScan;
 use nearest::NearestScan;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Access {
@@ -112,7 +115,7 @@ impl KeyRange {
             match part {
                 KeyPart::Equal(expr) | KeyPart::AnyOf(expr) => all.push(expr),
                 KeyPart::OneOf(exprs) => all.extend(exprs),
-                KeyPart::IsNull => {}
+                KeyPart::IsNull | KeyPart::Skip(_) => {}
             }
         }
         for bound in &mut self.bounds {
@@ -135,6 +138,9 @@ pub enum KeyPart {
     /// `= ANY(array)`.
     AnyOf(Expr),
     IsNull,
+    /// Any value of the first column: a skip scan. The rest of the range narrows the entries with one of these common values. All
+    /// other entries are read too, so the range holds more rows than its conditions do.
+    Skip(Arc<[Datum]>),
 }
 
 impl KeyPart {
@@ -144,6 +150,8 @@ impl KeyPart {
             KeyPart::Equal(_) | KeyPart::IsNull => 1,
             KeyPart::OneOf(values) => values.len(),
             KeyPart::AnyOf(_) => usize::MAX,
+            // Each gap counts too.
+            KeyPart::Skip(common) => 2 * common.len() + 1,
         }
     }
 }

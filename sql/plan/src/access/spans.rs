@@ -66,6 +66,22 @@ impl KeyValues<'_> {
             }
             out.push(span);
         }
+        if let Some(KeyPart::Skip(common)) = range.prefix.first() {
+            self.gaps(common, out)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the spans of the entries whose first column has none of `values`. Most of them are empty.
+    fn gaps(&self, values: &[Datum], out: &mut Vec<Span>) -> Result<()> {
+        let spans = values.iter().map(|value| self.keys.span(std::slice::from_ref(value), None));
+        let mut taken: Vec<Span> = spans.collect::<Result<_>>().map_err(unencodable)?;
+        merge(&mut taken);
+        let Span { mut start, end } = self.keys.all();
+        for span in taken {
+            out.push(Span::new(std::mem::replace(&mut start, span.end), span.start));
+        }
+        out.push(Span::new(start, end));
         Ok(())
     }
 
@@ -76,6 +92,10 @@ impl KeyValues<'_> {
             let values = match part {
                 KeyPart::IsNull => {
                     prefixes.iter_mut().for_each(|prefix| prefix.push(Datum::Null));
+                    continue;
+                }
+                KeyPart::Skip(common) => {
+                    prefixes = common.iter().map(|value| vec![value.clone()]).collect();
                     continue;
                 }
                 KeyPart::Equal(expr) => {

@@ -147,6 +147,7 @@ fn access(access: &plan::Access) -> String {
             KeyPart::OneOf(values) => format!("in{}", values.len()),
             KeyPart::AnyOf(_) => "any".to_owned(),
             KeyPart::IsNull => "null".to_owned(),
+            KeyPart::Skip(_) => "skip".to_owned(),
         });
         let bounds = range.bounds.iter().map(|bound| match bound {
             KeyBound::Compare(op, _) => op.symbol().to_owned(),

@@ -49,6 +49,7 @@ pub enum Search {
 /// `key <operator> value`.
 #[derive(Clone, Debug)]
 pub struct Match {
+    /// An inverted index, or for `=` an ordered one on a single column that is not unique.
     pub index: IndexId,
     /// The key's position in the index.
     pub key: usize,

@@ -35,7 +35,7 @@ const MERGED_MAX: usize = 32;
 
 impl TermQuery {
     pub(super) const EVERYTHING: Self = Self { postings: Postings::Everything, is_exact: false };
-    pub(super) const NOTHING: Self = Self { postings: Postings::Spans(Vec::new()), is_exact: true };
+    pub const NOTHING: Self = Self { postings: Postings::Spans(Vec::new()), is_exact: true };
 
     pub fn all(parts: impl IntoIterator<Item = Self>) -> Self {
         let (mut sets, mut is_exact) = (Vec::<Postings>::new(), true);

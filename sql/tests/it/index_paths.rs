@@ -1,0 +1,205 @@
+//! Conditions that an index answers indirectly give the rows that a test of every row gives, and read few keys.
+
+use crate::column_cache::run;
+use crate::harness::{Client, Database};
+
+const ROWS: u64 = 6000;
+
+async fn with_table() -> (Database, Client) {
+    let db = Database::new();
+    let mut c = db.connect().await;
+    let table = "create table t (id int primary key, state text, seen int, owner int, label int, day date, price numeric, note text)
+            with (autovacuum_enabled = false);
+        insert into t select g, nullif('s' || g % 4, 's3'), nullif(g / 2, 77), g % 23, g % 19, date '2020-01-01' + g, g / 4.0, 'n' || g
+            from generate_series(1, 6000) g;
+        update t set day = 'infinity', price = 'NaN' where id = 5; update t set day = '-infinity', price = '-infinity' where id = 6;
+        update t set day = null, price = null where id = 7;
+        create index on t (state desc, seen); create index on t (owner); create index on t (label);
+        create index on t (day); create index on t (price); analyze t";
+    run(&mut c, table).await;
+    (db, c)
+}
+
+/// Compares the rows of `condition` with those for which an aggregate finds it true, and returns how many keys it has read.
+async fn keys_read(c: &mut Client, condition: &str) -> u64 {
+    let rows = "string_agg(note, ',' order by id)";
+    let sql = format!("select {rows} from t where {condition}");
+    let expected = run(c, &format!("select {rows} filter (where {condition}) from t")).await;
+    assert_eq!(run(c, &sql).await, expected, "{condition}");
+    let plan = run(c, &format!("explain (analyze) {sql}")).await;
+    let keys = plan.lines().filter_map(|line| line.split_once("Store: keys=")?.1.split(' ').next());
+    keys.map(|count| count.parse::<u64>().unwrap()).sum()
+}
+
+async fn expect_few_keys(c: &mut Client, conditions: &[&str]) {
+    for condition in conditions {
+        let keys = keys_read(c, condition).await;
+        assert!(keys < ROWS / 20, "{condition}: {keys} keys");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn negations_bound_a_key() {
+    let (_db, mut c) = with_table().await;
+    let narrow = [
+        "not (id < 100 or id > 120)",
+        "not (day is not null)",
+        "not (id not in (1, 2, null))",
+        "not not (id = 4)",
+        "not (price <= 1499)",
+        "not (id <> 7 and not (id = 8 and day > '2020-01-01'))",
+    ];
+    expect_few_keys(&mut c, &narrow).await;
+    for wide in [
+        "not (state = 's1' and seen > 70)",
+        "not (seen in (1, null))",
+        "not ((state, seen) is null)",
+        "not (point(id, 0) <> point(1, 0))",
+    ] {
+        keys_read(&mut c, wide).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_negated_predicate_still_finds_its_partial_index() {
+    let (_db, mut c) = with_table().await;
+    run(&mut c, "create index on t (note) where not (seen > 10 or label = 3)").await;
+    expect_few_keys(&mut c, &["not (seen > 10 or label = 3)", "seen <= 5 and label <> 3"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_bounds_a_key() {
+    let (_db, mut c) = with_table().await;
+    let conditions = [
+        "id <@ int4range(10, 20)",
+        "int4range(5990, null, '(]') @> id",
+        "id <@ 'empty'::int4range",
+        "id <@ null::int4range",
+        "id::int8 <@ int8range(null, 9)",
+        "id <@ '{[1,3), [7,9]}'::int4multirange",
+        "day <@ daterange(null, '2020-01-20')",
+        "day <@ daterange('2036-06-01', null)",
+        "day <@ daterange('2036-06-01', 'infinity')",
+        "price <@ numrange(1498, null, '()')",
+        "price <@ numrange(null, 2, '(]')",
+        "id <@ int4range(1, 3) or day <@ daterange('2021-01-01', '2021-01-09')",
+    ];
+    expect_few_keys(&mut c, &conditions).await;
+    keys_read(&mut c, "not (day <@ daterange('2020-02-01', null))").await;
+    run(&mut c, "prepare within (int4range) as select count(*) from t where id <@ $1").await;
+    for (range, count) in
+        [("'[1,5)'", "4"), ("'(,)'", "6000"), ("'empty'", "0"), ("null", "0"), ("'(5998,)'", "2")]
+    {
+        assert_eq!(
+            run(&mut c, &format!("execute within ({range})")).await,
+            run(&mut c, &format!("select {count} as count")).await
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_is_estimated_and_matched_like_its_bounds() {
+    let (_db, mut c) = with_table().await;
+    let plan = run(&mut c, "explain select * from t where not (id <@ int4range(1, 1001))").await;
+    let rows: u64 = plan.split_once("rows=").unwrap().1.split(' ').next().unwrap().parse().unwrap();
+    assert!((4500..5500).contains(&rows), "{plan}");
+    run(&mut c, "create index of_few on t (note) where seen <@ int4range(1, 2000)").await;
+    expect_few_keys(&mut c, &["note = 'n50' and seen <@ int4range(1, 2000)"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_condition_on_parameters_guards_a_key() {
+    let (_db, mut c) = with_table().await;
+    for condition in [
+        "$1 <= $2 and id <@ int4range($1, $2)",
+        "$2 <> 0 and id = $1 / $2",
+        "$2 <> 0 and owner = $1 / $2",
+    ] {
+        for (statement, answer) in [
+            ("select note from t", "SELECT 0"),
+            ("update t set note = ''", "UPDATE 0"),
+            ("delete from t", "DELETE 0"),
+        ] {
+            run(
+                &mut c,
+                &format!(
+                    "deallocate all; prepare guarded (int, int) as {statement} where {condition}"
+                ),
+            )
+            .await;
+            let found = run(&mut c, "execute guarded (5, 0)").await;
+            assert!(found.ends_with(answer), "{statement} where {condition}: {found}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn entries_are_tested_before_their_rows_are_fetched() {
+    let (_db, mut c) = with_table().await;
+    // The owner has 261 rows.
+    expect_few_keys(
+        &mut c,
+        &[
+            "owner = 3 and id not between 100 and 5900",
+            "owner = 3 and (id < 50 or id > (select 5950))",
+        ],
+    )
+    .await;
+    keys_read(&mut c, "owner = 3 and note = 'none' and id <> 1 / (select 0 + length(current_user) - length(current_user))").await;
+    c.expect(&[(
+        "update t set note = 'changed' where owner = 3 and (id < 30 or id > 5970)",
+        "UPDATE 3",
+    )])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skip_scan_finds_values_that_the_statistics_lack() {
+    let (_db, mut c) = with_table().await;
+    let conditions = [
+        "seen = 40",
+        "seen between 38 and 44",
+        "seen in (1, 40, 2999)",
+        "seen is null",
+        "seen > 2990 or id = 1",
+    ];
+    expect_few_keys(&mut c, &conditions).await;
+    let new = "insert into t (id, state, seen, note) select 7000 + row_number() over (), state, seen, state || seen
+        from unnest('{a, s0a, s15, z}'::text[]) state, unnest('{39, 40, 3000, null}'::int[]) seen";
+    run(&mut c, new).await;
+    expect_few_keys(&mut c, &conditions).await;
+    let joined = "select count(*) from (values (40), (3000)) v (n) join t on t.seen = v.n";
+    assert_eq!(run(&mut c, joined).await, run(&mut c, "select 11 as count").await);
+    c.expect(&[("delete from t where seen = 40", "DELETE 6")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skip_scan_reads_a_primary_key() {
+    let (_db, mut c) = with_table().await;
+    run(&mut c, "alter table t drop constraint t_pkey, add primary key (label, id); analyze t")
+        .await;
+    expect_few_keys(&mut c, &["id = 40", "id < 9"]).await;
+    c.expect(&[("update t set seen = 0 where id = 41", "UPDATE 1")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_indexes_are_intersected() {
+    let (_db, mut c) = with_table().await;
+    let plan = run(&mut c, "explain select note from t where owner = 3 and label = 5").await;
+    assert!(plan.contains("BitmapAnd"), "{plan}");
+    let conditions = [
+        "owner = 3 and label = 5",
+        "3 = owner and label = 5.0 and seen > 900",
+        "owner = 3 and label = 5.5",
+    ];
+    for condition in conditions {
+        keys_read(&mut c, condition).await;
+    }
+    // The transaction's own changes count, also where they give a key to another row.
+    let changes =
+        "begin; update t set label = 5 where id = 3; update t set owner = 4 where id = 233;
+        delete from t where id = 670; update t set id = 670 where id = 1107";
+    run(&mut c, changes).await;
+    keys_read(&mut c, conditions[0]).await;
+    c.expect(&[("delete from t where owner = 3 and label = 5", "DELETE 13")]).await;
+}
