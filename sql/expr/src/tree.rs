@@ -543,7 +543,16 @@ impl Expr {
 
     /// Whether `test` holds for this or any subexpression.
     pub fn any(&self, test: &mut dyn FnMut(&Expr) -> bool) -> bool {
-        test(self) || self.children().into_iter().any(|child| child.any(test))
+        test(self)
+            || match self {
+                // The commonest nodes need no list of their children.
+                Self::Call { args, .. } | Self::And(args) | Self::Or(args) => {
+                    args.iter().any(|arg| arg.any(test))
+                }
+                Self::Cast { arg, .. } | Self::Not(arg) | Self::IsNull { arg, .. } => arg.any(test),
+                Self::Const(..) | Self::Column { .. } | Self::Param { .. } => false,
+                _ => self.children().into_iter().any(|child| child.any(test)),
+            }
     }
 
     /// The number of nodes in the tree.
@@ -558,22 +567,28 @@ impl Expr {
 
     /// Rewrites bottom-up, in place.
     pub fn transform(&mut self, change: &mut dyn FnMut(&mut Expr)) {
-        for child in self.children_mut() {
-            child.transform(change);
+        match self {
+            Self::Call { args, .. } | Self::And(args) | Self::Or(args) => {
+                args.iter_mut().for_each(|arg| arg.transform(change))
+            }
+            Self::Const(..) | Self::Column { .. } | Self::Param { .. } => {}
+            _ => self.children_mut().into_iter().for_each(|child| child.transform(change)),
         }
         change(self);
     }
 
     /// Row fields used, ascending, each once.
     pub fn columns(&self) -> Vec<usize> {
-        let mut found = std::collections::BTreeSet::new();
+        let mut found = Vec::new();
         self.any(&mut |expr| {
             if let Self::Column { index, .. } = expr {
-                found.insert(*index);
+                found.push(*index);
             }
             false
         });
-        found.into_iter().collect()
+        found.sort_unstable();
+        found.dedup();
+        found
     }
 
     /// Moves column references, for a projection or the right side of a join.
