@@ -96,9 +96,41 @@ pub fn rejects_all(filter: &Expr, eval: &EvalContext<'_>) -> bool {
         Expr::And(terms) => terms.as_slice(),
         other => std::slice::from_ref(other),
     };
-    let is_fixed =
-        |term: &Expr| !reads(term, |_| true) && !term.is_volatile() && !term.calls_routine();
     terms.iter().any(|term| is_fixed(term) && term.holds(&[], eval).is_ok_and(|holds| !holds))
+}
+
+/// Replaces the parts of `condition` that read no column by their values. It must not be volatile, and call no routine. False if a
+/// part fails, and stays: its error counts only if a row reaches it.
+pub fn fill_in_constants(condition: &mut Expr, eval: &EvalContext<'_>) -> bool {
+    let mut is_whole = true;
+    let mut fill_in = |part: &mut Expr| match part.eval(&[], eval) {
+        Ok(value) => *part = Expr::Const(value, part.ty().clone()),
+        Err(_) => is_whole = false,
+    };
+    if !change_constant_operands(condition, &mut fill_in) {
+        fill_in(condition);
+    }
+    is_whole
+}
+
+/// Whether `expr` reads a column. If so, `change` has seen each of its largest parts that read none.
+fn change_constant_operands(expr: &mut Expr, change: &mut dyn FnMut(&mut Expr)) -> bool {
+    let mut reads_column = matches!(expr, Expr::Column { .. });
+    let mut constants = expr.children_mut();
+    constants.retain_mut(|operand| {
+        let is_variable = change_constant_operands(operand, change);
+        reads_column |= is_variable;
+        !is_variable && operand.as_const().is_none()
+    });
+    if reads_column {
+        constants.into_iter().for_each(change);
+    }
+    reads_column
+}
+
+/// Whether `expr` has one value for all rows.
+fn is_fixed(expr: &Expr) -> bool {
+    !reads(expr, |_| true) && !expr.is_volatile() && !expr.calls_routine()
 }
 
 /// Whether `condition` has an OR, a CASE or a COALESCE that parameters can decide.

@@ -6,7 +6,7 @@ use core_domain::{Key, PackedRows};
 use datum::Datum;
 use expr::{EvalContext, Expr};
 use plan::access::entries::{EntryColumns, has_long_list};
-use plan::conditions::reads;
+use plan::conditions::fill_in_constants;
 use sql_base::memory::null_row;
 use sql_error::SqlResult;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl EntryFilter {
         let movable = conjuncts.iter().take_while(|conjunct| !conjunct.is_volatile());
         let tested = movable.filter(|conjunct| entries.can_test(conjunct)).filter_map(|conjunct| {
             let mut copy = conjunct.clone();
-            (fill_in(&mut copy, eval) && !has_long_list(&copy, &length)).then_some(copy)
+            (fill_in_constants(&mut copy, eval) && !has_long_list(&copy, &length)).then_some(copy)
         });
         let tested: Vec<Expr> = tested.collect();
         (!tested.is_empty()).then(|| {
@@ -62,14 +62,6 @@ impl EntryFilter {
         }
         Ok(keys)
     }
-}
-
-/// Replaces the parts that read no column by their values. False if one fails: that error counts only if a row reaches it.
-fn fill_in(expr: &mut Expr, eval: &EvalContext<'_>) -> bool {
-    if reads(expr, |_| true) {
-        return expr.children_mut().into_iter().all(|child| fill_in(child, eval));
-    }
-    expr.eval(&[], eval).map(|value| *expr = Expr::Const(value, expr.ty().clone())).is_ok()
 }
 
 fn length(array: &Expr) -> usize {

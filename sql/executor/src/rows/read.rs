@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{Expr, Needs};
-use plan::conditions::reads;
+use plan::conditions::{fill_in_constants, reads};
 use plan::physical::{Division, Node, Read};
 use sql_base::Row;
 use sql_base::memory::{batch_bytes_max, null_row};
@@ -60,8 +60,12 @@ struct Condition {
 }
 
 impl Condition {
-    fn new(expr: Expr, context: &QueryContext) -> Self {
+    fn new(mut expr: Expr, context: &QueryContext) -> Self {
         let calls_routine = context.exec.calls_routines && expr.calls_routine();
+        // A volatile function may change a setting that a stable one reads.
+        if !context.exec.calls_routines && !expr.is_volatile() {
+            fill_in_constants(&mut expr, &context.eval.borrow());
+        }
         Self { ordinals: expr.columns(), calls_routine, expr }
     }
 }
