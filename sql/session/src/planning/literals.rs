@@ -11,7 +11,8 @@
 //! understand for certain (comments, dollar quotes, escapes, several statements) is left alone: the
 //! parser is the only judge of SQL.
 //!
-//! A string is lifted after `=` and as a value of an INSERT. The binder infers its parameter's type.
+//! A [wide](Reach::Wide) template lifts more: decimal numbers in the same places, strings after a comparison and as values of an
+//! INSERT, the items of an IN list and the bounds of BETWEEN. The binder infers the type of a string's parameter.
 //!
 //! Equal literals become different parameters. The binder says where that would change the result
 //! (`Planned::depends_on_literals`), and such statements share no plan.
@@ -23,111 +24,223 @@ use std::borrow::Cow;
 const TEXT_BYTES_MAX: usize = 4 << 10;
 const LITERALS_MAX: usize = 64;
 
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(crate) struct Lifted<'a> {
     /// With `$1`, `$2`, ... where the literals were.
     pub text: String,
     pub literals: Vec<Literal<'a>>,
+    /// It has lifted more than [`Reach::Integers`] would.
+    pub is_wide: bool,
+    /// Strings or other values are left in the text, so the next statement may well have another text.
+    pub keeps_values: bool,
 }
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Literal<'a> {
-    Integer(Datum),
+    Number(Datum),
     /// Without its quotes.
     String(Cow<'a, str>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Strings {
-    Lift,
-    Keep,
+pub(crate) enum Reach {
+    Wide,
+    Integers,
 }
 
 /// `None` if there is nothing to lift, or doubt.
-pub(super) fn lift(sql: &str, strings: Strings) -> Option<Lifted<'_>> {
+pub(super) fn lift(sql: &str, reach: Reach) -> Option<Lifted<'_>> {
     let sql = sql.trim_matches(|c: char| c.is_ascii_whitespace() || c == ';');
-    let bytes = sql.as_bytes();
-    if bytes.len() > TEXT_BYTES_MAX || !begins_well(bytes) {
+    if sql.len() > TEXT_BYTES_MAX || !begins_well(sql) {
         return None;
     }
-    let mut lifted = Lifted { text: String::with_capacity(bytes.len() + 8), literals: vec![] };
-    // Up to where the text is copied, and the last byte that was not blank.
-    let (mut copied, mut at, mut before) = (0, 0, b' ');
-    // How deep in parentheses it is, and VALUES was.
-    let (mut depth, mut values) = (0, None);
-    while at < bytes.len() {
-        let start = at;
-        let byte = bytes[at];
-        at += 1;
-        let is_value = values == Some(depth - 1) && matches!(before, b'(' | b',');
-        match byte {
-            b' ' | b'\t' | b'\n' | b'\r' => continue,
-            b'"' => at += sql[at..].find('"')? + 1,
-            b'\'' => {
-                at += sql[at..].find('\'')? + 1;
-                while bytes.get(at) == Some(&b'\'') {
-                    at += sql[at + 1..].find('\'')? + 2;
-                }
-                if strings == Strings::Lift
-                    && (before == b'=' || is_value)
-                    // It would become part of the parameter's number.
-                    && !bytes.get(at).is_some_and(|b| continues_word(*b) || *b == b'.')
-                {
-                    lifted.text.push_str(&sql[copied..start]);
-                    lifted.push(Literal::quoted(&sql[start + 1..at - 1]))?;
-                    copied = at;
-                }
-            }
+    let lifted = Lifted { text: String::with_capacity(sql.len() + 8), ..Lifted::default() };
+    let mut scanner = Scanner { sql, reach, lifted, at: 0, copied: 0, place: Place::default() };
+    while scanner.at < sql.len() {
+        scanner.token()?;
+    }
+    let mut lifted = scanner.lifted;
+    lifted.text.push_str(&sql[scanner.copied..]);
+    (!lifted.literals.is_empty()).then_some(lifted)
+}
+
+struct Scanner<'a> {
+    sql: &'a str,
+    reach: Reach,
+    lifted: Lifted<'a>,
+    at: usize,
+    /// The text before this position is in `lifted`.
+    copied: usize,
+    place: Place<'a>,
+}
+
+/// What stands before a token.
+#[derive(Default)]
+struct Place<'a> {
+    /// The last word or literal, or a single other character.
+    token: &'a str,
+    /// In parentheses.
+    depth: i32,
+    /// The depth of the word VALUES, while its rows last.
+    values: Option<i32>,
+    /// The depth of the items of an IN list that begins with a literal.
+    list: Option<i32>,
+    /// The depth of a BETWEEN whose AND is still to come.
+    between: Option<i32>,
+    /// The token is such a BETWEEN, or its AND.
+    is_bound: bool,
+}
+
+impl Place<'_> {
+    fn is_inserted(&self) -> bool {
+        self.values == Some(self.depth - 1) && matches!(self.token, "(" | ",")
+    }
+
+    fn is_listed(&self) -> bool {
+        self.is_bound || (self.list == Some(self.depth) && matches!(self.token, "(" | ","))
+    }
+
+    fn follows(&self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.token.eq_ignore_ascii_case(word))
+    }
+}
+
+impl<'a> Scanner<'a> {
+    /// Passes one token or blank. `None` if the text has to be parsed.
+    fn token(&mut self) -> Option<()> {
+        let (sql, start) = (self.sql, self.at);
+        self.at += 1;
+        let mut is_bound = false;
+        match sql.as_bytes()[start] {
+            b' ' | b'\t' | b'\n' | b'\r' => return Some(()),
+            b'"' => self.at += sql[self.at..].find('"')? + 1,
+            b'\'' => self.string(start)?,
+            b'0'..=b'9' => self.number(start)?,
             b'$' | b'\\' | b';' => return None,
-            b'(' => depth += 1,
+            b'-' if self.peek() == Some(b'-') => return None,
+            b'/' if self.peek() == Some(b'*') => return None,
+            b'(' => {
+                self.place.depth += 1;
+                // A subquery begins otherwise, and may end with ORDER BY 1, 2.
+                let begins_with_literal = || {
+                    sql[self.at..]
+                        .trim_start()
+                        .starts_with(|c: char| c == '\'' || c.is_ascii_digit())
+                };
+                if self.place.follows(&["in"]) && begins_with_literal() {
+                    self.place.list = Some(self.place.depth);
+                }
+            }
             b')' => {
-                depth -= 1;
-                values = values.filter(|at| *at <= depth);
-            }
-            b'-' | b'/' if bytes.get(at) == Some(&(if byte == b'-' { b'-' } else { b'*' })) => {
-                return None;
-            }
-            b'0'..=b'9' => {
-                while bytes.get(at).is_some_and(|b| continues_word(*b) || *b == b'.') {
-                    at += 1;
-                }
-                let operand = b"=<>+-*/%".contains(&before);
-                if (operand || is_value)
-                    && let Ok(number) = sql[start..at].parse::<i64>()
-                    // With its sign this is an integer, and without it a bigint.
-                    && !(before == b'-' && -number == i64::from(i32::MIN))
-                {
-                    lifted.text.push_str(&sql[copied..start]);
-                    lifted.push(Literal::integer(number))?;
-                    copied = at;
+                let place = &mut self.place;
+                place.depth -= 1;
+                for open in [&mut place.values, &mut place.list, &mut place.between] {
+                    *open = open.filter(|depth| *depth <= place.depth);
                 }
             }
-            _ if continues_word(byte) => {
-                while bytes.get(at).is_some_and(|b| continues_word(*b)) {
-                    at += 1;
-                }
-                // E'..', B'..', U&"..": not as other quotes.
-                if matches!(bytes.get(at), Some(b'\'' | b'&')) {
-                    return None;
-                }
-                if sql[start..at].eq_ignore_ascii_case("values") {
-                    values = Some(depth);
-                } else if values == Some(depth) {
-                    // Its rows are over.
-                    values = None;
-                }
-            }
+            byte if continues_word(byte) => is_bound = self.word(start)?,
             _ => {}
         }
-        before = bytes[at - 1];
+        (self.place.token, self.place.is_bound) = (&sql[start..self.at], is_bound);
+        Some(())
     }
-    lifted.text.push_str(&sql[copied..]);
-    (!lifted.literals.is_empty()).then_some(lifted)
+
+    fn peek(&self) -> Option<u8> {
+        self.sql.as_bytes().get(self.at).copied()
+    }
+
+    /// Returns whether a bound of BETWEEN follows.
+    fn word(&mut self, start: usize) -> Option<bool> {
+        while self.peek().is_some_and(continues_word) {
+            self.at += 1;
+        }
+        // E'..', B'..', U&"..": not as other quotes.
+        if matches!(self.peek(), Some(b'\'' | b'&')) {
+            return None;
+        }
+        let (word, place) = (&self.sql[start..self.at], &mut self.place);
+        if word.eq_ignore_ascii_case("values") {
+            place.values = Some(place.depth);
+        } else if place.values == Some(place.depth) {
+            // Its rows are over.
+            place.values = None;
+        }
+        // The bounds of a window's frame stay.
+        if word.eq_ignore_ascii_case("between") && !place.follows(&["rows", "range", "groups"]) {
+            place.between = Some(place.depth);
+            return Some(true);
+        }
+        Some(
+            word.eq_ignore_ascii_case("and")
+                && place.between.take_if(|depth| *depth == place.depth).is_some(),
+        )
+    }
+
+    fn string(&mut self, start: usize) -> Option<()> {
+        let sql = self.sql;
+        self.at += sql[self.at..].find('\'')? + 1;
+        while self.peek() == Some(b'\'') {
+            self.at += sql[self.at + 1..].find('\'')? + 2;
+        }
+        let before = sql[..start].trim_end();
+        let operator =
+            &before[before.trim_end_matches(|c| "+-*/<>=~!@#%^&|`?".contains(c)).len()..];
+        let is_value = operator.ends_with('=')
+            || matches!(operator, "<" | ">" | "<>")
+            || self.place.is_inserted()
+            || self.place.is_listed();
+        // It would become part of the parameter's number.
+        let is_apart = !self.peek().is_some_and(|next| continues_word(next) || next == b'.');
+        let literal = || Literal::quoted(&sql[start + 1..self.at - 1]);
+        self.lift_if_wide(start, (is_value && is_apart).then(literal))
+    }
+
+    fn number(&mut self, start: usize) -> Option<()> {
+        while self.peek().is_some_and(|next| continues_word(next) || next == b'.') {
+            self.at += 1;
+        }
+        let (digits, place) = (&self.sql[start..self.at], &self.place);
+        let is_value = place.is_inserted()
+            || matches!(place.token, "=" | "<" | ">" | "+" | "-" | "*" | "/" | "%");
+        match digits.parse::<i64>() {
+            _ if !is_value && !place.is_listed() => Some(()),
+            // With its sign this is an integer, and without it a bigint.
+            Ok(number) if place.token == "-" && -number == i64::from(i32::MIN) => Some(()),
+            Ok(number) if is_value => self.lift(start, Literal::integer(number)),
+            Ok(number) => self.lift_if_wide(start, Some(Literal::integer(number))),
+            Err(_) => self.lift_if_wide(start, Literal::decimal(digits)),
+        }
+    }
+
+    /// `None` stands for a value that no template lifts.
+    fn lift_if_wide(&mut self, start: usize, literal: Option<Literal<'a>>) -> Option<()> {
+        let Some(literal) = literal.filter(|_| self.reach == Reach::Wide) else {
+            self.lifted.keeps_values = true;
+            return Some(());
+        };
+        self.lifted.is_wide = true;
+        self.lift(start, literal)
+    }
+
+    fn lift(&mut self, start: usize, literal: Literal<'a>) -> Option<()> {
+        self.lifted.text.push_str(&self.sql[self.copied..start]);
+        self.copied = self.at;
+        self.lifted.push(literal)
+    }
 }
 
 impl<'a> Literal<'a> {
     fn integer(number: i64) -> Self {
-        Self::Integer(i32::try_from(number).map_or(Datum::Int8(number), Datum::Int4))
+        Self::Number(i32::try_from(number).map_or(Datum::Int8(number), Datum::Int4))
+    }
+
+    /// Only digits on both sides of a point.
+    fn decimal(text: &str) -> Option<Self> {
+        let (whole, fraction) = text.split_once('.')?;
+        let is_plain = [whole, fraction]
+            .iter()
+            .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()));
+        Some(Self::Number(Datum::Numeric(text.parse().ok().filter(|_| is_plain)?)))
     }
 
     fn quoted(text: &'a str) -> Self {
@@ -139,15 +252,12 @@ impl<'a> Lifted<'a> {
     /// Of the parameters. That of a string is to be inferred.
     pub fn types(&self) -> Vec<SqlType> {
         let of = |literal: &Literal<'_>| match literal {
-            Literal::Integer(Datum::Int4(_)) => SqlType::Int4,
-            Literal::Integer(_) => SqlType::Int8,
+            Literal::Number(Datum::Int4(_)) => SqlType::Int4,
+            Literal::Number(Datum::Int8(_)) => SqlType::Int8,
+            Literal::Number(_) => SqlType::Numeric,
             Literal::String(_) => SqlType::Unknown,
         };
         self.literals.iter().map(of).collect()
-    }
-
-    pub fn has_strings(&self) -> bool {
-        self.literals.iter().any(|literal| matches!(literal, Literal::String(_)))
     }
 
     fn push(&mut self, literal: Literal<'a>) -> Option<()> {
@@ -162,13 +272,11 @@ impl<'a> Lifted<'a> {
     }
 }
 
-fn begins_well(bytes: &[u8]) -> bool {
-    let first = bytes.iter().position(|b| b.is_ascii_alphabetic()).unwrap_or(bytes.len());
-    let word = bytes.get(first..first + 6).unwrap_or_default();
-    bytes[..first].iter().all(|b| b.is_ascii_whitespace())
-        && [&b"select"[..], b"insert", b"update", b"delete"]
-            .iter()
-            .any(|known| word.eq_ignore_ascii_case(known))
+fn begins_well(sql: &str) -> bool {
+    let word = &sql[..sql.bytes().position(|byte| !continues_word(byte)).unwrap_or(sql.len())];
+    ["select", "insert", "update", "delete", "with"]
+        .iter()
+        .any(|known| word.eq_ignore_ascii_case(known))
 }
 
 fn continues_word(byte: u8) -> bool {
@@ -180,9 +288,9 @@ mod tests {
     use super::*;
 
     fn lifted(sql: &str) -> Option<(String, Vec<i64>)> {
-        let lifted = lift(sql, Strings::Keep)?;
+        let lifted = lift(sql, Reach::Integers)?;
         let integer = |literal: &Literal<'_>| match literal {
-            Literal::Integer(value) => value.as_i64(),
+            Literal::Number(value) => value.as_i64(),
             Literal::String(_) => None,
         };
         Some((lifted.text, lifted.literals.iter().map(integer).collect::<Option<_>>()?))
@@ -191,17 +299,46 @@ mod tests {
     #[test]
     fn strings_are_lifted_after_an_equals_sign_and_as_values() {
         let string = |text: &'static str| Literal::String(text.into());
-        let insert = lift("insert into t values ('it''s', 1, '', '''', f('a'))", Strings::Lift);
+        let insert = lift("insert into t values ('it''s', 1, '', '''', f('a'))", Reach::Wide);
         let literals = vec![string("it's"), Literal::integer(1), string(""), string("'")];
         let text = "insert into t values ($1, $2, $3, $4, f('a'))".to_owned();
-        assert_eq!(insert, Some(Lifted { text, literals }));
-        let update = lift(r"update t set a = 'é\;' where j ->> 'k' = '$1'::text", Strings::Lift);
+        assert_eq!(insert, Some(Lifted { text, literals, is_wide: true, keeps_values: true }));
+        let update = lift(r"update t set a = 'é\;' where j ->> 'k' = '$1'::text", Reach::Wide);
         let text = "update t set a = $1 where j ->> 'k' = $2::text".to_owned();
-        assert_eq!(update, Some(Lifted { text, literals: vec![string(r"é\;"), string("$1")] }));
+        let literals = vec![string(r"é\;"), string("$1")];
+        assert_eq!(update, Some(Lifted { text, literals, is_wide: true, keeps_values: true }));
         for sql in
             ["select a = 'x'1", "select a like 'x'", "select a = date 'x'", "select a = 'x''"]
         {
-            assert_eq!(lift(sql, Strings::Lift), None, "{sql}");
+            assert_eq!(lift(sql, Reach::Wide), None, "{sql}");
+        }
+    }
+
+    #[test]
+    fn a_wide_template_lifts_lists_bounds_and_decimals() {
+        for (sql, text) in [
+            (
+                "select a in (1, 2, f(3, 4)), 5 order by 1, 2",
+                "select a in ($1, $2, f(3, 4)), 5 order by 1, 2",
+            ),
+            ("select a in ('x'::uuid,'y'::uuid), 'z'", "select a in ($1::uuid,$2::uuid), 'z'"),
+            (
+                "select a > 'x', a <> 'y', j ->> 'k', j @> '1'",
+                "select a > $1, a <> $2, j ->> 'k', j @> '1'",
+            ),
+            ("select a between 1 and 2 and 't'", "select a between $1 and $2 and 't'"),
+            ("select a between (b and 't') and 'x'", "select a between (b and 't') and $1"),
+            ("with w as (select a * 1.50) table w", "with w as (select a * $1) table w"),
+            (
+                "select a = 1 and b in (select c, d order by 1, 2)",
+                "select a = $1 and b in (select c, d order by 1, 2)",
+            ),
+            (
+                "select sum(a + 1) over (rows between 1 preceding and 2 following)",
+                "select sum(a + $1) over (rows between 1 preceding and 2 following)",
+            ),
+        ] {
+            assert_eq!(lift(sql, Reach::Wide).unwrap().text, text);
         }
     }
 
@@ -228,7 +365,10 @@ mod tests {
         for (sql, text, values) in cases {
             assert_eq!(lifted(sql), Some((text.to_owned(), values)), "{sql}");
         }
-        assert_eq!(lift("select 2 = 3000000000", Strings::Keep).unwrap().types(), [SqlType::Int8]);
+        assert_eq!(
+            lift("select 2 = 3000000000", Reach::Integers).unwrap().types(),
+            [SqlType::Int8]
+        );
         let ordered = "insert into h select * from (values (1, 2)) v order by 1, 2 limit 1";
         let ordered = lifted(ordered).unwrap();
         assert!(ordered.0.ends_with("(values ($1, $2)) v order by 1, 2 limit 1"), "{}", ordered.0);
@@ -241,7 +381,7 @@ mod tests {
         for sql in [
             "select a from t order by 1 limit 5",
             "select a::numeric(5,2), t2.b from t2 fetch first 3 rows only",
-            "select * from t where a = 1.5 or a = 1e5 or a = 0x1F or a = 99999999999999999999",
+            "select * from t where a = 1. or a = 1.5e3 or a = 1e5 or a = 0x1F or a = 99999999999999999999",
             "select a[1] from t",
             "select 1; select k = 2",
             "select a from t where a = 1 -- = 2",
@@ -253,7 +393,7 @@ mod tests {
             "create table t (a int default = 1)",
             "-- hello\nselect a = 1",
         ] {
-            assert_eq!(lift(sql, Strings::Lift), None, "{sql}");
+            assert_eq!(lift(sql, Reach::Wide), None, "{sql}");
         }
     }
 }

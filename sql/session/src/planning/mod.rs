@@ -11,6 +11,7 @@ mod function_call;
 pub(crate) mod interrupt;
 pub(crate) mod lending;
 mod literals;
+pub(crate) mod sightings;
 mod templates;
 
 use crate::prepared::short_paths::{self, PointPlan, PointWrite, RecentPlan};

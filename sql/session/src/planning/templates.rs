@@ -1,7 +1,7 @@
 //! Plans that simple queries share if they differ only in their literals.
 //!
 //! ```text
-//! text ─▶ integers and strings lifted ─▶ a template? ─▶ run it, with the literals as parameters
+//! text ─▶ most values lifted ─▶ a template? ─▶ run it, with the literals as parameters
 //!            └─ none ─▶ integers lifted ─▶ a template? ─▶ the same
 //!                          └─ none ─▶ parse and plan the text, then try to make a template of it
 //! ```
@@ -9,7 +9,7 @@
 //! The cache also remembers the texts of which no template can be made.
 
 use super::interrupt::before_scanning;
-use super::literals::{Lifted, Literal, Strings, lift};
+use super::literals::{Lifted, Literal, Reach, lift};
 use super::{cache_key, describe, is_current, versioned};
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::state::Session;
@@ -37,9 +37,9 @@ impl Session {
         let find = |lifted: Lifted<'_>| {
             let key = cache_key(self, lifted.text.as_str().into(), &lifted.types());
             let template = self.server.templates.get(&key)??;
-            Some((values_of(self, &lifted, &template)?, template, lifted.has_strings()))
+            Some((values_of(self, &lifted, &template)?, template, lifted.is_wide))
         };
-        let Some((values, template, has_strings)) = liftings(sql).find_map(find) else {
+        let Some((values, template, is_wide)) = liftings(sql).find_map(find) else {
             return Ok(None);
         };
         let version = self.server.catalog.known_version();
@@ -55,7 +55,7 @@ impl Session {
         }
         let sql = self.shown_text.insert(sql.into());
         let prepared =
-            if has_strings { Arc::new(template.standing_for(sql.clone())) } else { template };
+            if is_wide { Arc::new(template.standing_for(sql.clone())) } else { template };
         Ok(Some((prepared, values)))
     }
 }
@@ -66,7 +66,7 @@ fn values_of(session: &Session, lifted: &Lifted<'_>, template: &Prepared) -> Opt
     let types = &template.param_types;
     let context = session.input_context(types);
     let value = |(literal, ty): (&Literal<'_>, &SqlType)| match literal {
-        Literal::Integer(value) => Some(value.clone()),
+        Literal::Number(value) => Some(value.clone()),
         Literal::String(text) if is_temporal(ty) && may_read_clock(text) => None,
         Literal::String(text) => {
             datum::text::parse(&ColumnType::plain(ty.clone()), text, &context).ok()
@@ -86,19 +86,25 @@ fn values_of(session: &Session, lifted: &Lifted<'_>, template: &Prepared) -> Opt
 pub(super) fn learn_template(session: &mut Session, sql: &str, planned: &Prepared) {
     let plan = planned.plan();
     if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
-        || !plan.planned.cacheable
         || plan.planned.depends_on_literals
         || needs_integers(&plan)
     {
         return;
     }
-    for lifted in liftings(sql).filter(|it| !it.has_strings() || !needs_strings(&plan)) {
+    // A string that depends on the session, such as a time with a zone, keeps only the text's own plan from being shared.
+    let may_serve = |lifted: &Lifted<'_>| {
+        if lifted.is_wide { !needs_values(&plan) } else { plan.planned.cacheable }
+    };
+    for lifted in liftings(sql).filter(may_serve) {
         let (text, types): (Arc<str>, _) = (lifted.text.as_str().into(), lifted.types());
         let key = cache_key(session, text.clone(), &types);
         let is_outdated =
             |known: &Arc<Prepared>| known.plan().made_for.catalog < plan.made_for.catalog;
         let known = session.server.templates.get(&key);
         let known = known.filter(|known| !known.as_ref().is_some_and(is_outdated));
+        if known.is_none() && lifted.keeps_values && !session.server.sightings.repeats(&text) {
+            continue;
+        }
         let template = known.unwrap_or_else(|| {
             let template = bind_template(session, &plan.catalog, &text, &types, planned);
             session.server.templates.put(key, template.clone());
@@ -120,7 +126,12 @@ fn bind_template(
     let parsed = Arc::new(syntax::parse_one(text, catalog::TABLE_OPTIONS).ok()?);
     let planned = session.bind_on(catalog, &parsed, types).ok()?;
     let columns = planned.columns.as_deref().map(describe);
+    let has_partial_index = predicates(&like.plan()).next().is_some();
     let fits = |(lifted, inferred): (&SqlType, &SqlType)| match lifted {
+        // `a = 't'` implies the predicate `a`.
+        SqlType::Unknown if *inferred == SqlType::Bool => {
+            !has_partial_index || is_one_row(&like.plan())
+        }
         SqlType::Unknown => is_read_as_parameter(inferred),
         _ => lifted == inferred,
     };
@@ -135,36 +146,48 @@ fn bind_template(
 
 /// The templates that `sql` may have, the more general one first.
 fn liftings(sql: &str) -> impl Iterator<Item = Lifted<'_>> {
-    lift(sql, Strings::Lift).into_iter().flat_map(move |lifted| {
-        let narrower = lifted.has_strings().then_some(sql).into_iter();
-        std::iter::once(lifted).chain(narrower.filter_map(|sql| lift(sql, Strings::Keep)))
-    })
+    let wide = lift(sql, Reach::Wide);
+    let may_differ = wide.as_ref().is_none_or(|wide| wide.is_wide);
+    wide.into_iter()
+        .chain(may_differ.then_some(sql).into_iter().filter_map(|sql| lift(sql, Reach::Integers)))
 }
 
 fn tables(plan: &VersionedPlan) -> impl Iterator<Item = &Arc<TableDescriptor>> {
     plan.planned.uses.iter().filter_map(|used| plan.catalog.table(used.relation))
 }
 
-/// The predicates of partial indexes, and indexed expressions. Only a constant can imply the one, or match the other.
-fn index_texts(plan: &VersionedPlan) -> impl Iterator<Item = &str> {
+/// Those of partial indexes. Only a constant can imply a comparison there.
+fn predicates(plan: &VersionedPlan) -> impl Iterator<Item = &str> {
+    tables(plan)
+        .flat_map(|table| table.secondary_indexes())
+        .filter_map(|index| index.predicate.as_deref())
+}
+
+/// Those of indexes. Only a constant can match one there.
+fn expressions(plan: &VersionedPlan) -> impl Iterator<Item = &str> {
     let indexes = tables(plan).flat_map(|table| table.secondary_indexes());
-    indexes.flat_map(|index| {
-        let expressions = index.expressions.iter().map(|key| &key.sql);
-        index.predicate.iter().chain(expressions).map(|text| &**text)
-    })
+    indexes.flat_map(|index| &index.expressions).map(|key| &*key.sql)
+}
+
+fn has_digit(text: &str) -> bool {
+    text.contains(|c: char| c.is_ascii_digit())
+}
+
+fn is_one_row(plan: &VersionedPlan) -> bool {
+    plan.point.is_some() || plan.point_write.is_some()
 }
 
 fn needs_integers(plan: &VersionedPlan) -> bool {
     let is_by_key = matches!(&plan.planned.plan, Plan::Oltp(_)) || plan.point_write.is_some();
-    !is_by_key && index_texts(plan).any(|text| text.contains(|c: char| c.is_ascii_digit()))
+    !is_by_key && predicates(plan).chain(expressions(plan)).any(has_digit)
 }
 
-/// Whether its strings may have chosen its indexes or partitions, or the plan is worth making for each text.
-fn needs_strings(plan: &VersionedPlan) -> bool {
-    let is_one_row = plan.point.is_some() || plan.point_write.is_some();
-    !is_one_row
-        && (matches!(plan.planned.plan, Plan::Query(_))
-            || index_texts(plan).next().is_some()
+/// Whether the values that only a wide template lifts may have chosen its indexes or partitions.
+fn needs_values(plan: &VersionedPlan) -> bool {
+    let would_change = |text| lift(&format!("select {text}"), Reach::Wide).is_some();
+    !is_one_row(plan)
+        && (predicates(plan).any(|text| text.contains('\'') || has_digit(text))
+            || expressions(plan).any(|text| would_change(text) || text.contains("ARRAY["))
             || tables(plan).any(|table| table.is_partitioned()))
 }
 
@@ -179,7 +202,7 @@ fn is_read_as_parameter(ty: &SqlType) -> bool {
 }
 
 fn is_temporal(ty: &SqlType) -> bool {
-    matches!(ty, SqlType::Date | SqlType::Timestamp)
+    matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz)
 }
 
 /// As `now` and `today` do. ISO 8601 has no letters but these two.

@@ -81,6 +81,7 @@ use crate::monitor::metrics::Metrics;
 use crate::monitor::{Monitor, TraceSink};
 use crate::notify::events::EventLog;
 use crate::notify::readers::Readers;
+use crate::planning::sightings::Sightings;
 use crate::prepared::Prepared;
 use crate::session_core::SessionCore;
 use async_trait::async_trait;
@@ -300,6 +301,7 @@ pub struct Server {
     pub(crate) plans: PlanCache<Arc<Prepared>>,
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
     pub(crate) templates: PlanCache<Option<Arc<Prepared>>>,
+    pub(crate) sightings: Sightings,
     pub shared: Shared,
     pub statistics: Arc<StatisticsService>,
     pub settings: Arc<SettingsService>,
@@ -393,6 +395,7 @@ impl Server {
             custody: custody::Custody::new(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
+            sightings: Sightings::default(),
             shared,
             background_tasks: Mutex::new(tasks),
             jobs: Jobs::default(),
