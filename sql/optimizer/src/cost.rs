@@ -72,6 +72,11 @@ impl<'a> Wanted<'a> {
         Self { order, rows, may_be_rough: false }
     }
 
+    /// For a reader whose `rows` are already a generous guess.
+    pub fn reading(rows: f64) -> Self {
+        Self::new(&[], Some(rows / EARLY_STOP_RISK))
+    }
+
     /// Whether the reader takes all rows of a plan that lacks the order.
     pub fn takes_all(self) -> bool {
         self.rows.is_none() || !self.order.is_empty()

@@ -83,6 +83,8 @@ pub struct Options {
     pub column_cache_bytes: usize,
     /// What the transient indexes of one plan may take.
     pub transient_bytes: usize,
+    /// For a cursor: the share of a large result, in millionths, that is expected to be fetched.
+    pub fetched_millionths: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

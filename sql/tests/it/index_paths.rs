@@ -203,3 +203,18 @@ async fn two_indexes_are_intersected() {
     keys_read(&mut c, conditions[0]).await;
     c.expect(&[("delete from t where owner = 3 and label = 5", "DELETE 13")]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cursor_prefers_a_plan_that_starts_early() {
+    let (_db, mut c) = with_table().await;
+    run(&mut c, "insert into t (id, day) select g, date '2020-01-01' + g from generate_series(6001, 30000) g; analyze t").await;
+    let scans = "select seq_scan from pg_stat_user_tables where relname = 't'";
+    for (fraction, is_sorted) in [("0.05", false), ("1", true)] {
+        let before = run(&mut c, scans).await;
+        let cursor = "begin; declare c no scroll cursor for select id, note from t order by day";
+        run(&mut c, &format!("set cursor_tuple_fraction = {fraction}; {cursor}")).await;
+        assert_eq!(run(&mut c, "fetch 2 from c").await.lines().next(), Some("6|n6"));
+        run(&mut c, "commit").await;
+        assert_eq!(run(&mut c, scans).await != before, is_sorted, "{fraction}");
+    }
+}

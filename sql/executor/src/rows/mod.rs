@@ -95,6 +95,14 @@ pub async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<Row
     Ok(RowStream::ready(rows).keeping(kept))
 }
 
+/// Runs a cursor's query, which locks no rows, with a plan that gives its first rows early.
+///
+/// # Errors
+/// As [`execute`].
+pub async fn stream_to_cursor(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+    stream(&planning::plan_for_cursor(&query.rel, &query.plans, ctx)?, ctx).await
+}
+
 /// Runs a plan; beyond the first, rows come as they are asked for.
 ///
 /// # Errors

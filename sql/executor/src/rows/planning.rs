@@ -82,6 +82,15 @@ pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlR
     })
 }
 
+/// The same for a cursor, which may be closed early.
+pub(super) fn plan_for_cursor(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+    in_environment(ctx, |optimizer, env| {
+        let fetched_millionths = Some(ctx.host.effective().cursor_millionths);
+        let options = Options { fetched_millionths, ..env.options };
+        optimizer.optimize_cached(rel, plans, Environment { options, ..env })
+    })
+}
+
 pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
     in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))
 }

@@ -19,6 +19,9 @@ use syntax::Result;
 /// The rows of a subplan are kept between the executions of a subquery only if they are estimated at no more than this.
 const KEPT_ROWS_MAX: f64 = 100_000.0;
 
+/// A cursor reads so many rows when it is declared.
+const CURSOR_ROWS_MIN: f64 = 1000.0;
+
 const LARGE_VALUE_BYTES: f64 = 4096.0;
 
 /// A finished subplan.
@@ -71,6 +74,16 @@ struct Frame {
 }
 
 pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
+    let whole = build_for(query, env, Wanted::default())?;
+    let fetched =
+        env.options.fetched_millionths.map(|share| whole.estimate.rows * f64::from(share) / 1e6);
+    match fetched.map(|rows| rows.max(CURSOR_ROWS_MIN)).filter(|rows| *rows < whole.estimate.rows) {
+        Some(rows) => build_for(query, env, Wanted::reading(rows)),
+        None => Ok(whole),
+    }
+}
+
+fn build_for(query: &Query, env: Environment<'_>, wanted: Wanted<'_>) -> Result<Arc<Node>> {
     let mut builder = Builder {
         estimator: Estimator::new(&query.columns, env),
         with_rows: HashMap::from([(Subqueries::INPUT, 1.0)]),
@@ -88,7 +101,7 @@ pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
         positions: vec![0; query.columns.len()],
         lost: None,
     };
-    let mut root = builder.output(&query.root, query.fields.clone(), Wanted::default())?;
+    let mut root = builder.output(&query.root, query.fields.clone(), wanted)?;
     let (queries, costs): (Vec<_>, Vec<f64>) =
         referenced(builder.hoisted, &root).into_iter().unzip();
     if !queries.is_empty() {

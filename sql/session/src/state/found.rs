@@ -19,7 +19,7 @@ use core_domain::{
 use executor::dispatch::{Produced, run_rows, with_values};
 use executor::execution::ExecContext;
 use executor::oltp::ToFetch;
-use executor::rows::ToLock;
+use executor::rows::{ToLock, stream_to_cursor};
 use executor::stream::RowStream;
 use executor::suspended::Suspended;
 use parking_lot::Mutex;
@@ -122,7 +122,13 @@ impl Found {
         let rows_max = if is_apart { SMALL_ROWS_MAX } else { ROWS_MAX };
         let ctx = apart.unwrap_or(ctx);
         let mut kept = Kept::new();
-        let (rows, rest) = match run_rows(plan, cursor.query.tag, &ctx).await? {
+        let produced = match plan {
+            Plan::Query(query) if is_apart && !query.locks_rows => {
+                Produced::Stream(stream_to_cursor(query, &ctx).await?)
+            }
+            _ => run_rows(plan, cursor.query.tag, &ctx).await?,
+        };
+        let (rows, rest) = match produced {
             Produced::Written(written) => {
                 kept = written.kept;
                 (written.rows, None)

@@ -33,7 +33,12 @@ pub(super) const OF_SESSIONS: &[Spec] = &[
         Domain::Words(&["inherit", "set"]),
         "The options, set or inherit, with which a role with CREATEROLE becomes a member of the roles that it creates.",
     ),
-    hint("cursor_tuple_fraction", "0.1", Real { min: 0.0, max: 1.0 }),
+    user(
+        "cursor_tuple_fraction",
+        "0.1",
+        Real { min: 0.0, max: 1.0 },
+        "The share of a cursor's rows that the optimizer expects to be fetched.",
+    ),
     hint("debug_discard_caches", "0", int(0, 0, Unit::None)),
     hint("debug_logical_replication_streaming", "buffered", Enum(&["buffered", "immediate"])),
     unused("debug_pretty_print", "on", Bool, ONE_LOG),

@@ -76,6 +76,8 @@ pub struct Effective {
     pub ivfflat_probes: u16,
     /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
     pub planner: Options,
+    /// `cursor_tuple_fraction`, in millionths.
+    pub cursor_millionths: u32,
     /// `max_parallel_workers_per_gather`.
     pub parallel_workers: usize,
     pub column_cache: ColumnCacheMode,
@@ -192,6 +194,7 @@ impl Settings {
                 hnsw_ef_search: 0,
                 ivfflat_probes: 0,
                 planner: Options::default(),
+                cursor_millionths: 0,
                 parallel_workers: 0,
                 column_cache: ColumnCacheMode::Auto,
                 distribution: Distribution::Auto,
@@ -612,6 +615,7 @@ impl Settings {
                     .map(|cost| cost as u64),
                 ..Options::default()
             },
+            cursor_millionths: (number("cursor_tuple_fraction").unwrap_or(1.0) * 1e6) as u32,
             parallel_workers,
             column_cache: match position("column_cache").map(text) {
                 Some("on") => ColumnCacheMode::On,
