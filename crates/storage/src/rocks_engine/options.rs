@@ -63,7 +63,7 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
     // A point read searches one block of versions, and decompresses it if it is not cached.
     table.set_block_size(if cf == Cf::Data { 8 << 10 } else { 16 << 10 });
     table.set_format_version(5);
-    let mut family = with_insert_hints(cf);
+    let mut family = named_options(cf);
     match cf {
         Cf::Data | Cf::Txn => {
             // Versions of one key share a prefix: a miss costs no block read.
@@ -106,15 +106,17 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
     family
 }
 
-/// The memtable remembers where each index was written last. A key near that place then needs no search from the top.
-fn with_insert_hints(cf: Cf) -> Options {
-    let mut family = Options::default();
-    if cf != Cf::Data {
-        return family;
+/// The options that RocksDB's C interface takes only by name.
+fn named_options(cf: Cf) -> Options {
+    // The blocks of a deleted file leave the cache. Otherwise a small table that is often compacted would fill it.
+    let mut named = "uncache_aggressiveness=300".to_owned();
+    if cf == Cf::Data {
+        // The memtable remembers where each index was written last. A key near that place then needs no search from the top.
+        let bytes = size_of::<keyspace::IndexPrefix>();
+        named +=
+            &format!(";memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
     }
-    let bytes = size_of::<keyspace::IndexPrefix>();
-    let hints = format!("memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
-    family.get_options_from_string(hints).expect("RocksDB has this option")
+    Options::default().get_options_from_string(named).expect("RocksDB has these options")
 }
 
 /// With dynamic sizes, recent writes are merged into the last levels, and each compaction rewrites the loaded rows around them.
@@ -131,4 +133,35 @@ fn fill_levels_from_the_top(family: &mut Options, options: &RocksOptions) {
 
 fn without_suffix(key: &[u8]) -> &[u8] {
     &key[..key.len() - keyspace::SUFFIX]
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::engine::{Cf, Engine, EngineReader, WriteBatch};
+    use crate::rocks_engine::{RocksEngine, RocksOptions};
+
+    #[test]
+    fn blocks_of_deleted_files_leave_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let keys: Vec<Vec<u8>> = (0..1000_u32).map(|row| row.to_be_bytes().to_vec()).collect();
+        let mut cached = Vec::new();
+        for round in 0..10 {
+            let mut batch = WriteBatch::new();
+            keys.iter().for_each(|key| batch.put(Cf::Local, key.clone(), vec![round; 1000]));
+            engine.write(batch, false).unwrap();
+            engine.flush().unwrap();
+            engine.compact(Cf::Local, &[0], &[0xff]).unwrap();
+            assert!(keys.iter().all(|key| engine.get(Cf::Local, key).unwrap().is_some()));
+            let metrics = engine.metrics();
+            cached.push(
+                metrics
+                    .iter()
+                    .find(|metric| metric.name.ends_with("block_cache_bytes"))
+                    .unwrap()
+                    .value,
+            );
+        }
+        assert!(cached[9] < 3.0 * cached[0], "{cached:?}");
+    }
 }
