@@ -80,6 +80,7 @@ async fn texts_with_other_strings_are_not_planned_again() {
         ("with w as (select k from t where k in (#, 1#) and name in ('#', '')) table w", true),
         ("select k from posts where doc ->> 'kind' = '#' and price between 0.# and 2", true),
         ("update posts set at = '2020-01-0# 10:00+02'::timestamptz where at > '2020-01-0#'", true),
+        ("update t set name = '#' where k * interval '1 hour' > '1 day'", true),
         ("select k from posts where is_new = 't' and at > '2020-01-0#'", false),
     ] {
         client.batch_execute(&sql.replace('#', "3")).await.unwrap();

@@ -11,8 +11,7 @@
 //! understand for certain (comments, dollar quotes, escapes, several statements) is left alone: the
 //! parser is the only judge of SQL.
 //!
-//! A [wide](Reach::Wide) template lifts more: decimal numbers in the same places, strings after a comparison and as values of an
-//! INSERT, the items of an IN list and the bounds of BETWEEN. The binder infers the type of a string's parameter.
+//! A template of more [`Reach`] lifts further literals. The binder infers the type of a string's parameter.
 //!
 //! Equal literals become different parameters. The binder says where that would change the result
 //! (`Planned::depends_on_literals`), and such statements share no plan.
@@ -23,6 +22,8 @@ use std::borrow::Cow;
 /// Longer texts are loads, not statements that come again.
 const TEXT_BYTES_MAX: usize = 4 << 10;
 const LITERALS_MAX: usize = 64;
+/// The binder makes a hash set of so many constants. A parameter would be compared item by item, unless a scan tests a column.
+const HASHED_ITEMS_MIN: usize = 16;
 
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Lifted<'a> {
@@ -42,10 +43,14 @@ pub(crate) enum Literal<'a> {
     String(Cow<'a, str>),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// Each lifts what the one before it does, and more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Reach {
-    Wide,
     Integers,
+    /// Strings after `=` and as values of an INSERT.
+    Strings,
+    /// Decimal numbers, strings after any comparison, the items of an IN list and the bounds of BETWEEN.
+    Wide,
 }
 
 /// `None` if there is nothing to lift, or doubt.
@@ -89,6 +94,10 @@ struct Place<'a> {
     between: Option<i32>,
     /// The token is such a BETWEEN, or its AND.
     is_bound: bool,
+    /// The word WHERE has come.
+    is_after_where: bool,
+    /// The last IN has a name on its left.
+    tests_column: bool,
 }
 
 impl Place<'_> {
@@ -121,13 +130,7 @@ impl<'a> Scanner<'a> {
             b'/' if self.peek() == Some(b'*') => return None,
             b'(' => {
                 self.place.depth += 1;
-                // A subquery begins otherwise, and may end with ORDER BY 1, 2.
-                let begins_with_literal = || {
-                    sql[self.at..]
-                        .trim_start()
-                        .starts_with(|c: char| c == '\'' || c.is_ascii_digit())
-                };
-                if self.place.follows(&["in"]) && begins_with_literal() {
+                if self.place.follows(&["in"]) && self.is_list_to_lift() {
                     self.place.list = Some(self.place.depth);
                 }
             }
@@ -143,6 +146,18 @@ impl<'a> Scanner<'a> {
         }
         (self.place.token, self.place.is_bound) = (&sql[start..self.at], is_bound);
         Some(())
+    }
+
+    /// After the parenthesis of an IN.
+    fn is_list_to_lift(&self) -> bool {
+        let rest = self.sql[self.at..].trim_start();
+        let is_short = || {
+            rest.bytes().take_while(|byte| *byte != b')').filter(|byte| *byte == b',').count() + 1
+                < HASHED_ITEMS_MIN
+        };
+        // A subquery begins otherwise, and may end with ORDER BY 1, 2.
+        rest.starts_with(|first: char| first == '\'' || first.is_ascii_digit())
+            && ((self.place.is_after_where && self.place.tests_column) || is_short())
     }
 
     fn peek(&self) -> Option<u8> {
@@ -165,6 +180,10 @@ impl<'a> Scanner<'a> {
             // Its rows are over.
             place.values = None;
         }
+        place.is_after_where |= word.eq_ignore_ascii_case("where");
+        if word.eq_ignore_ascii_case("in") {
+            place.tests_column = place.token != ")" && !place.follows(&["not"]);
+        }
         // The bounds of a window's frame stay.
         if word.eq_ignore_ascii_case("between") && !place.follows(&["rows", "range", "groups"]) {
             place.between = Some(place.depth);
@@ -185,14 +204,17 @@ impl<'a> Scanner<'a> {
         let before = sql[..start].trim_end();
         let operator =
             &before[before.trim_end_matches(|c| "+-*/<>=~!@#%^&|`?".contains(c)).len()..];
-        let is_value = operator.ends_with('=')
-            || matches!(operator, "<" | ">" | "<>")
-            || self.place.is_inserted()
-            || self.place.is_listed();
-        // It would become part of the parameter's number.
-        let is_apart = !self.peek().is_some_and(|next| continues_word(next) || next == b'.');
-        let literal = || Literal::quoted(&sql[start + 1..self.at - 1]);
-        self.lift_if_wide(start, (is_value && is_apart).then(literal))
+        let reach = match operator {
+            // It would become part of the parameter's number.
+            _ if self.peek().is_some_and(|next| continues_word(next) || next == b'.') => None,
+            _ if operator.ends_with('=') || self.place.is_inserted() => Some(Reach::Strings),
+            "<" | ">" | "<>" => Some(Reach::Wide),
+            _ => self.place.is_listed().then_some(Reach::Wide),
+        };
+        self.lift_from(
+            start,
+            reach.map(|reach| (reach, Literal::quoted(&sql[start + 1..self.at - 1]))),
+        )
     }
 
     fn number(&mut self, start: usize) -> Option<()> {
@@ -202,27 +224,30 @@ impl<'a> Scanner<'a> {
         let (digits, place) = (&self.sql[start..self.at], &self.place);
         let is_value = place.is_inserted()
             || matches!(place.token, "=" | "<" | ">" | "+" | "-" | "*" | "/" | "%");
-        match digits.parse::<i64>() {
-            _ if !is_value && !place.is_listed() => Some(()),
+        let literal = match digits.parse::<i64>() {
+            _ if !is_value && !place.is_listed() => return Some(()),
+            // A division of constants by zero fails even if no row reaches it.
+            _ if matches!(place.token, "/" | "%") && digits.trim_matches(['0', '.']).is_empty() => {
+                return Some(());
+            }
             // With its sign this is an integer, and without it a bigint.
-            Ok(number) if place.token == "-" && -number == i64::from(i32::MIN) => Some(()),
-            Ok(number) if is_value => self.lift(start, Literal::integer(number)),
-            Ok(number) => self.lift_if_wide(start, Some(Literal::integer(number))),
-            Err(_) => self.lift_if_wide(start, Literal::decimal(digits)),
-        }
+            Ok(number) if place.token == "-" && -number == i64::from(i32::MIN) => return Some(()),
+            Ok(number) => Some((
+                if is_value { Reach::Integers } else { Reach::Wide },
+                Literal::integer(number),
+            )),
+            Err(_) => Literal::decimal(digits).map(|literal| (Reach::Wide, literal)),
+        };
+        self.lift_from(start, literal)
     }
 
-    /// `None` stands for a value that no template lifts.
-    fn lift_if_wide(&mut self, start: usize, literal: Option<Literal<'a>>) -> Option<()> {
-        let Some(literal) = literal.filter(|_| self.reach == Reach::Wide) else {
+    /// `literal`: with the least reach that lifts it. `None` for a value that always stays.
+    fn lift_from(&mut self, start: usize, literal: Option<(Reach, Literal<'a>)>) -> Option<()> {
+        let Some((reach, literal)) = literal.filter(|(reach, _)| *reach <= self.reach) else {
             self.lifted.keeps_values = true;
             return Some(());
         };
-        self.lifted.is_wide = true;
-        self.lift(start, literal)
-    }
-
-    fn lift(&mut self, start: usize, literal: Literal<'a>) -> Option<()> {
+        self.lifted.is_wide |= reach > Reach::Integers;
         self.lifted.text.push_str(&self.sql[self.copied..start]);
         self.copied = self.at;
         self.lifted.push(literal)
@@ -328,6 +353,7 @@ mod tests {
             ),
             ("select a between 1 and 2 and 't'", "select a between $1 and $2 and 't'"),
             ("select a between (b and 't') and 'x'", "select a between (b and 't') and $1"),
+            ("select a = 1, 1 / 0.0, a % 0", "select a = $1, 1 / 0.0, a % 0"),
             ("with w as (select a * 1.50) table w", "with w as (select a * $1) table w"),
             (
                 "select a = 1 and b in (select c, d order by 1, 2)",
@@ -339,6 +365,16 @@ mod tests {
             ),
         ] {
             assert_eq!(lift(sql, Reach::Wide).unwrap().text, text);
+        }
+    }
+
+    #[test]
+    fn a_long_list_is_lifted_only_where_a_scan_tests_a_column() {
+        let list = ["7"; HASHED_ITEMS_MIN].join(", ");
+        for (sql, is_lifted) in
+            [("select where a in", true), ("select a in", false), ("select where f(a) in", false)]
+        {
+            assert_eq!(lift(&format!("{sql} ({list})"), Reach::Wide).is_some(), is_lifted, "{sql}");
         }
     }
 

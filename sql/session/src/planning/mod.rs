@@ -11,7 +11,6 @@ mod function_call;
 pub(crate) mod interrupt;
 pub(crate) mod lending;
 mod literals;
-pub(crate) mod sightings;
 mod templates;
 
 use crate::prepared::short_paths::{self, PointPlan, PointWrite, RecentPlan};

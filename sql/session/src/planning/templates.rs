@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! text ─▶ most values lifted ─▶ a template? ─▶ run it, with the literals as parameters
-//!            └─ none ─▶ integers lifted ─▶ a template? ─▶ the same
+//!            └─ none ─▶ fewer lifted ─▶ a template? ─▶ the same
 //!                          └─ none ─▶ parse and plan the text, then try to make a template of it
 //! ```
 //!
@@ -144,12 +144,15 @@ fn bind_template(
     is_same.then(|| Arc::new(Prepared::new(text.clone(), 0, parsed, columns, plan)))
 }
 
-/// The templates that `sql` may have, the more general one first.
+/// The templates that `sql` may have, the more general ones first.
 fn liftings(sql: &str) -> impl Iterator<Item = Lifted<'_>> {
-    let wide = lift(sql, Reach::Wide);
-    let may_differ = wide.as_ref().is_none_or(|wide| wide.is_wide);
-    wide.into_iter()
-        .chain(may_differ.then_some(sql).into_iter().filter_map(|sql| lift(sql, Reach::Integers)))
+    let mut last_count = usize::MAX;
+    let all = [Reach::Wide, Reach::Strings, Reach::Integers]
+        .into_iter()
+        .filter_map(|reach| lift(sql, reach));
+    all.filter(move |lifted| {
+        std::mem::replace(&mut last_count, lifted.literals.len()) != lifted.literals.len()
+    })
 }
 
 fn tables(plan: &VersionedPlan) -> impl Iterator<Item = &Arc<TableDescriptor>> {
@@ -182,7 +185,7 @@ fn needs_integers(plan: &VersionedPlan) -> bool {
     !is_by_key && predicates(plan).chain(expressions(plan)).any(has_digit)
 }
 
-/// Whether the values that only a wide template lifts may have chosen its indexes or partitions.
+/// Whether values other than integer operands may have chosen its indexes or partitions.
 fn needs_values(plan: &VersionedPlan) -> bool {
     let would_change = |text| lift(&format!("select {text}"), Reach::Wide).is_some();
     !is_one_row(plan)
