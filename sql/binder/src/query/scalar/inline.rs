@@ -90,6 +90,11 @@ pub(super) fn inline_scalar(
         let ty = body.ty().clone();
         body = Expr::Case { branches: vec![(Expr::conjunction(tests), body)], otherwise: None, ty };
     }
+    body.transform(&mut |part| {
+        if let Some(column) = column_of_argument(part, args) {
+            *part = column.clone();
+        }
+    });
     let mut uses = vec![0_usize; args.len()];
     body.any(&mut |part| {
         if let Expr::Param { index, .. } = part {
@@ -104,6 +109,22 @@ pub(super) fn inline_scalar(
     binder.resolver.grow(body.size())?;
     substitute(&mut body, args, 0);
     Ok(Some(body))
+}
+
+/// The column that `expr` is, if that is a field of an argument that is a table's whole row. The row then need not be built.
+fn column_of_argument<'e>(expr: &Expr, args: &'e [Expr]) -> Option<&'e Expr> {
+    let Expr::Field { record, index, ty } = expr else { return None };
+    let Expr::Param { index: number, .. } = **record else { return None };
+    let mut row = &args[number];
+    while let Expr::Cast { cast, arg, .. } = row
+        && !cast.checks_domain()
+        && (arg.sql_type() == row.sql_type() || matches!(**arg, Expr::Row { .. }))
+    {
+        row = arg;
+    }
+    let Expr::Row { fields, .. } = row else { return None };
+    let is_column = |field: &Expr| matches!(field, Expr::Column { .. } | Expr::OuterColumn { .. });
+    fields.get(*index).filter(|field| field.ty() == ty && fields.iter().all(is_column))
 }
 
 /// A set-returning function that is alone in FROM, as a query with these `fields`.
