@@ -65,12 +65,29 @@ pub(crate) struct Estimator<'a> {
     statistics: Vec<OnceCell<Option<Arc<TableStatistics>>>>,
 }
 
-/// A condition that says on which side of a value a column lies.
-struct End {
-    col: Col,
+/// A condition that says on which side of a value a column or an expression lies.
+struct End<'e> {
+    subject: &'e Expr,
+    col: Option<Col>,
     is_lower: bool,
     /// Its selectivity, if the statistics tell.
     share: Option<f64>,
+}
+
+impl End<'_> {
+    fn closes(&self, other: &Self) -> bool {
+        let is_same_subject =
+            self.col == other.col && (self.col.is_some() || self.subject == other.subject);
+        is_same_subject && self.is_lower != other.is_lower
+    }
+
+    fn share_alone(&self) -> f64 {
+        self.share.unwrap_or(if self.col.is_some() {
+            DEFAULT_OPEN_RANGE
+        } else {
+            DEFAULT_CONDITION
+        })
+    }
 }
 
 /// The orders of magnitude of the estimates that depend on this execution's values. A plan is kept for each.
@@ -190,7 +207,7 @@ impl<'a> Estimator<'a> {
         conjuncts: impl IntoIterator<Item = &'e Expr>,
         is_local: &dyn Fn(Col) -> bool,
     ) -> f64 {
-        let (mut share, mut ends) = (1.0, Vec::<End>::new());
+        let (mut share, mut ends) = (1.0, Vec::<End<'e>>::new());
         let mut equalities = Vec::new();
         for conjunct in conjuncts {
             let Some(end) = self.end(conjunct, is_local) else {
@@ -199,17 +216,14 @@ impl<'a> Estimator<'a> {
                 equalities.extend(self.grouped_equality(conjunct, own, is_local));
                 continue;
             };
-            match ends
-                .iter()
-                .position(|other| other.col == end.col && other.is_lower != end.is_lower)
-            {
+            match ends.iter().position(|other| other.closes(&end)) {
                 Some(other) => share *= self.range(&ends.swap_remove(other), &end),
                 None if ends.len() < ITEMS_MAX => ends.push(end),
                 None => {}
             }
         }
         share *= self.equalities_factor(&equalities);
-        ends.iter().fold(share, |share, end| share * end.share.unwrap_or(DEFAULT_OPEN_RANGE))
+        ends.iter().fold(share, |share, end| share * end.share_alone())
     }
 
     fn condition(&self, condition: &Expr, is_local: &dyn Fn(Col) -> bool) -> f64 {
@@ -316,7 +330,7 @@ impl<'a> Estimator<'a> {
         rest.max(0.0) / (distinct - known.common.len() as f64).max(1.0)
     }
 
-    fn end(&self, condition: &Expr, is_local: &dyn Fn(Col) -> bool) -> Option<End> {
+    fn end<'e>(&self, condition: &'e Expr, is_local: &dyn Fn(Col) -> bool) -> Option<End<'e>> {
         let (op, a, b, order) = match condition {
             Expr::RowCompare { op, pairs } => {
                 let pair = pairs.first()?;
@@ -334,8 +348,8 @@ impl<'a> Estimator<'a> {
             Comparison::Lt | Comparison::Le => false,
             Comparison::Eq | Comparison::Ne => return None,
         };
-        let col = key_column(column)?;
-        let share = self.of_column(col).and_then(|(known, ty)| {
+        let col = key_column(column);
+        let share = col.and_then(|col| self.of_column(col)).and_then(|(known, ty)| {
             let value = self.as_stored(self.value(value)?, ty)?;
             let or_equal = matches!(op, Comparison::Le | Comparison::Gt);
             let below = match order {
@@ -344,11 +358,11 @@ impl<'a> Estimator<'a> {
             };
             Some(if is_lower { (1.0 - known.null_fraction - below).max(0.0) } else { below })
         });
-        Some(End { col, is_lower, share })
+        Some(End { subject: column, col, is_lower, share })
     }
 
-    fn range(&self, a: &End, b: &End) -> f64 {
-        match (a.share, b.share, self.of_column(a.col)) {
+    fn range(&self, a: &End<'_>, b: &End<'_>) -> f64 {
+        match (a.share, b.share, a.col.and_then(|col| self.of_column(col))) {
             (Some(a), Some(b), Some((known, _))) => (a + b - (1.0 - known.null_fraction)).max(0.0),
             _ => DEFAULT_RANGE,
         }

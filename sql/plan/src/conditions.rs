@@ -1,7 +1,7 @@
 //! Facts about expressions on which the binder, the optimizer and the executors must agree.
 
 use crate::keys::key_column;
-use datum::{ColumnType, SqlType};
+use datum::{ColumnType, Datum, SqlType};
 use expr::{BoolTest, EvalContext, Expr, Volatility};
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ pub fn may_fail_for_a_row(condition: &Expr) -> bool {
     })
 }
 
-/// Equal but for casts that change only the label: dumps write `lower((email)::text)` for `lower(email)`.
+/// Equal but for casts that change only the label: dumps write `lower((email)::text)` for `lower(email)`. `ARRAY['a']` is `'{a}'`.
 pub fn is_same(a: &Expr, b: &Expr) -> bool {
     unlabelled(a).sql_type() == unlabelled(b).sql_type()
         && a.columns() == b.columns()
@@ -74,6 +74,15 @@ fn plain(expr: &Expr) -> Expr {
     let mut plain = expr.clone();
     plain.transform(&mut |part| match part {
         Expr::Cast { cast, .. } if cast.is_relabel() => *part = unlabelled(part).clone(),
+        Expr::Array { elements, ty } if !elements.iter().any(|own| own.sql_type().is_array()) => {
+            let items: Option<Vec<Datum>> =
+                elements.iter().map(|own| own.as_const().cloned()).collect();
+            if let Some((element, items)) =
+                ty.ty.element_type().zip(items.filter(|items| !items.is_empty()))
+            {
+                *part = Expr::Const(Datum::array(element, items), ty.clone());
+            }
+        }
         Expr::Call { func, .. } => {
             Arc::make_mut(func)
                 .arg_types

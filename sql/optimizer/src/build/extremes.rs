@@ -43,9 +43,16 @@ impl Builder<'_> {
         }
         let mut reads = Vec::new();
         for key in keys {
-            let own = without_nulls(scan, key.expr.sorted_value().0.clone());
+            let (mut own, value) = (scan.clone(), key.expr.sorted_value().0);
+            let is_computed = !matches!(value, Expr::Column { .. });
+            if is_computed && scan.in_key_expressions.is_empty() {
+                return None;
+            }
+            own.conjuncts.push(is_not_null(value.clone()));
             let best = read::best(&self.estimator, &read::Request::new(&own, first_by(key)));
-            if best.path.sorted == 0 {
+            // As a filter, a computed value could run on rows that a policy hides.
+            let is_filtered = !best.path.guaranteed.contains(&scan.conjuncts.len());
+            if best.path.sorted == 0 || (is_computed && is_filtered) {
                 return None;
             }
             reads.push((own, best));
@@ -64,6 +71,9 @@ impl Builder<'_> {
     ) -> Result<Option<Vec<Built>>> {
         let mut ordered = Vec::new();
         for key in keys {
+            if !matches!(key.expr.sorted_value().0, Expr::Column { .. }) {
+                return Ok(None);
+            }
             let arms = Vec::from_iter(union.scans().map(|(arm, scan)| {
                 let own = without_nulls(scan, union.in_arm(key.expr.sorted_value().0, arm));
                 let tree = Tree::new(Logical::Scan(own), arm.tree.own.clone());
@@ -84,17 +94,17 @@ impl Builder<'_> {
     }
 }
 
-/// The order in which the result of `call` comes first, if it is `min` or `max` of a column.
+/// The order in which the result of `call` comes first, if it is `min` or `max`.
 fn order_of(call: &AggregateCall) -> Option<SortKey> {
-    let (name @ ("min" | "max"), [column @ Expr::Column { .. }], None) =
+    let (name @ ("min" | "max"), [value], None) =
         (call.function.def.name, call.args.as_slice(), &call.filter)
     else {
         return None;
     };
-    if call.function.routine.is_some() || column.sql_type().is_record() {
+    if call.function.routine.is_some() || value.sql_type().is_record() || value.is_volatile() {
         return None;
     }
-    let expr = column.clone().sort_key(call.function.order.as_ref());
+    let expr = value.clone().sort_key(call.function.order.as_ref());
     Some(SortKey { expr, descending: name == "max", nulls_first: false })
 }
 
@@ -106,9 +116,13 @@ fn first_by(key: &SortKey) -> Wanted<'_> {
 fn without_nulls(scan: &Scan, value: Expr) -> Scan {
     let mut own = scan.clone();
     if matches!(value, Expr::Column { .. }) {
-        own.conjuncts.push(Expr::IsNull { arg: Box::new(value), negated: true });
+        own.conjuncts.push(is_not_null(value));
     }
     own
+}
+
+fn is_not_null(value: Expr) -> Expr {
+    Expr::IsNull { arg: Box::new(value), negated: true }
 }
 
 fn first_row(input: Built) -> Built {
