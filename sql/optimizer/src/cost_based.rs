@@ -3,6 +3,7 @@
 use crate::cache::Cache;
 use crate::cost::Wanted;
 use crate::estimate::Estimator;
+use crate::index_constants::Requirement;
 use crate::logical::{Columns, Scan};
 use crate::plain_conditions::plain;
 use crate::read::{self, skip_scans};
@@ -37,7 +38,7 @@ impl Optimizer for CostBased {
         env: Environment<'_>,
     ) -> Choice {
         let mut columns = Columns::default();
-        let conjuncts = conjuncts.into_iter().map(plain).flat_map(Expr::into_conjuncts).collect();
+        let conjuncts = plain(Expr::And(conjuncts)).into_conjuncts();
         let scan = Scan { conjuncts, ..columns.add_table(table, &[]) };
         let estimator = Estimator::new(&columns, env);
         // Without a row count, an order that saves the sort is taken to be wanted for its first rows.
@@ -62,8 +63,15 @@ impl Optimizer for CostBased {
         }
     }
 
-    fn decided(&self, condition: &Expr, env: Environment<'_>) -> Vec<Expr> {
-        let mut conjuncts = Decider::new(env.eval).conjuncts(condition.clone().into_conjuncts());
+    fn decided(
+        &self,
+        table: &Arc<TableDescriptor>,
+        condition: &Expr,
+        env: Environment<'_>,
+    ) -> Vec<Expr> {
+        let mut decider = Decider::new(env.eval);
+        decider.requirements = Requirement::of_table(table, 0, env);
+        let mut conjuncts = decider.conjuncts(condition.clone().into_conjuncts());
         if conjuncts.iter().any(never_holds) {
             return vec![Expr::bool(false)];
         }

@@ -7,14 +7,16 @@
 
 use crate::conditions::{conjuncts_of, equality, turns_null};
 use crate::decorrelate;
+use crate::folding::fold;
+use crate::index_constants::Requirement;
 use crate::logical::{
     Apply, Col, Columns, Joins, Lock, Logical, Member, Output, Query, Tree, WithQuery,
 };
-use crate::plain_conditions::plain;
 use crate::switches::Decider;
 use datum::SqlType;
 use expr::work::STEP;
-use expr::{EvalContext, Expr, Volatility};
+use expr::{EvalContext, Expr};
+use plan::optimize::Environment;
 use plan::physical::JoinType;
 use plan::stack::with_stack;
 use plan::{
@@ -28,14 +30,11 @@ use syntax::options::SetOperator;
 /// Larger expressions are computed once instead of being copied to each reader.
 const COPIED_NODES_MAX: usize = 48;
 
-/// Larger constants are not kept in a plan.
-const FOLDED_BYTES_MAX: usize = 4096;
-
 /// Grouping sets copy their input only up to this size in all.
 const REPEATED_NODES_MAX: usize = 100_000;
 
 /// `joined`: the subqueries that become joins, by number. `None` if one of them cannot.
-pub(crate) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Result<Option<Query>> {
+pub(crate) fn import(rel: &Rel, joined: &[usize], env: Environment<'_>) -> Result<Option<Query>> {
     let mut importer = Importer {
         columns: Columns::default(),
         outer: Vec::new(),
@@ -43,8 +42,9 @@ pub(crate) fn import(rel: &Rel, joined: &[usize], eval: &EvalContext<'_>) -> Res
         subqueries: 0,
         joined,
         has_joined_all: true,
-        decider: Decider::new(eval),
-        eval,
+        decider: Decider::new(env.eval),
+        eval: env.eval,
+        env,
     };
     let root = importer.rel(rel)?;
     let (fields, columns, switches) =
@@ -72,6 +72,7 @@ struct Importer<'a> {
     has_joined_all: bool,
     decider: Decider<'a>,
     eval: &'a EvalContext<'a>,
+    env: Environment<'a>,
 }
 
 impl Importer<'_> {
@@ -86,6 +87,7 @@ impl Importer<'_> {
         let (node, exprs) = match &rel.node {
             RelNode::Scan { table, columns, row_id, sample, partitions } => {
                 let mut scan = self.columns.add_table(table, &rel.fields);
+                self.decider.requirements.extend(Requirement::of_table(table, start, self.env));
                 let mut hidden = usize::from(*row_id);
                 if let Some(partitions) = partitions {
                     self.columns.partitions.insert(scan.table, partitions.clone());
@@ -165,7 +167,10 @@ impl Importer<'_> {
             RelNode::Sort { input, keys } => {
                 let Output { tree, exprs } = self.rel(input)?;
                 let mut keys = self.sort_keys(keys, &exprs);
-                keys.iter_mut().for_each(|key| self.decider.all_parts(&mut key.expr));
+                for key in &mut keys {
+                    self.decider.all_parts(&mut key.expr);
+                    self.decider.meet_requirements(&mut key.expr, false);
+                }
                 keys.retain(|key| tree.is_read_by(&key.expr) || key.expr.is_volatile());
                 if keys.is_empty() {
                     return Ok(Output { tree, exprs });
@@ -511,7 +516,7 @@ impl Importer<'_> {
     /// The conditions that a row must meet for `predicate`, as this execution's parameters leave them.
     fn conjuncts(&self, predicate: &Expr, row: &[Expr]) -> Vec<Expr> {
         let conjuncts = self.decider.conjuncts(self.translated(predicate, row).into_conjuncts());
-        conjuncts.into_iter().map(plain).flat_map(conjuncts_of).collect()
+        conjuncts.into_iter().flat_map(conjuncts_of).collect()
     }
 
     fn sort_keys(&self, keys: &[SortKey], row: &[Expr]) -> Vec<SortKey> {
@@ -579,36 +584,4 @@ fn union_arms(rel: &Rel, all: bool) -> Vec<&Rel> {
         }
     }
     arms
-}
-
-/// An expression that fails is left: no row may ever reach it.
-pub(crate) fn fold(expr: &mut Expr, eval: &EvalContext<'_>) {
-    // Sessions share plans, and settings such as `extra_float_digits` change how values become text, as the time
-    // zone does how they become `timetz`.
-    let is_by_settings = |expr: &Expr| match expr.sql_type() {
-        SqlType::Json
-        | SqlType::Jsonb
-        | SqlType::Record
-        | SqlType::Array(_)
-        | SqlType::Citext
-        | SqlType::Timetz => true,
-        other => other.is_text_like() || other.is_record(),
-    };
-    let is_foldable = match &*expr {
-        Expr::Call { func, args, .. } => {
-            !func.def.reads_session
-                && func.routine.is_none()
-                && args.iter().all(|arg| arg.as_const().is_some())
-        }
-        Expr::Cast { arg, .. } => arg.as_const().is_some() && !is_by_settings(arg),
-        _ => false,
-    };
-    if is_foldable
-        && !is_by_settings(expr)
-        && expr.volatility() == Volatility::Immutable
-        && let Ok(value) = expr.eval(&[], eval)
-        && value.size_bytes() <= FOLDED_BYTES_MAX
-    {
-        *expr = Expr::Const(value, expr.ty().clone());
-    }
 }

@@ -20,7 +20,9 @@
 //! logical            the tree; every column has one number in the whole query
 //! partition_pruning  the partitions that a plan was made for
 //! switches           conditions that parameters turn off
+//! index_constants    parameters whose values let a partial index or an indexed expression serve
 //! plain_conditions   negations and range tests as plain comparisons
+//! folding            expressions of constants
 //! conditions         conditions made from others
 //! ```
 //!
@@ -35,7 +37,9 @@ mod cost;
 mod cost_based;
 mod decorrelate;
 mod estimate;
+mod folding;
 mod import;
+mod index_constants;
 mod logical;
 mod partition_pruning;
 mod partitions;

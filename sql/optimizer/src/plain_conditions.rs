@@ -17,10 +17,21 @@ use plan::stack::with_stack;
 
 /// A condition that is true for the same rows. It may be false where `condition` is NULL.
 pub(crate) fn plain(condition: Expr) -> Expr {
-    let each = |parts: Vec<Expr>| parts.into_iter().map(|part| with_stack(|| plain(part)));
     match condition {
-        Expr::And(terms) => Expr::And(each(terms).flat_map(Expr::into_conjuncts).collect()),
-        Expr::Or(branches) => Expr::Or(each(branches).collect()),
+        Expr::And(terms) => {
+            let mut all: Vec<Expr> = Vec::with_capacity(terms.len());
+            for term in terms {
+                match range_bounds(&term) {
+                    // It has been made plain before.
+                    Some(bounds) if all.ends_with(&bounds) => all.push(term),
+                    _ => all.extend(with_stack(|| plain(term)).into_conjuncts()),
+                }
+            }
+            Expr::And(all)
+        }
+        Expr::Or(branches) => {
+            Expr::Or(branches.into_iter().map(|branch| with_stack(|| plain(branch))).collect())
+        }
         Expr::Not(arg) => match *arg {
             Expr::Not(inner) => with_stack(|| plain(*inner)),
             Expr::And(terms) => plain(Expr::Or(terms.into_iter().map(not).collect())),

@@ -22,7 +22,7 @@ pub(crate) fn as_written(rel: &Rel, env: Environment<'_>) -> Result<Query> {
 
 /// As `import::import`.
 fn normalize(rel: &Rel, joined: &[usize], env: Environment<'_>) -> Result<Option<Query>> {
-    let Some(mut query) = import::import(rel, joined, env.eval)? else { return Ok(None) };
+    let Some(mut query) = import::import(rel, joined, env)? else { return Ok(None) };
     validate::after(Step::Import, &mut query);
     rewrite::push(&mut query.root.tree, Vec::new(), env.eval)?;
     validate::after(Step::Rewrite, &mut query);

@@ -6,24 +6,42 @@
 //! ```
 //!
 //! No index answers these for all values. So a part that reads only parameters and constants is decided while planning, and the
-//! plan is kept together with that [`Switch`]: it serves only the executions that decide it the same way.
+//! plan is kept together with that [`Switch`]: it serves only the executions that decide it the same way. So does a plan in which
+//! [a parameter's value](crate::index_constants) has let an index serve, or has not.
 
+use crate::index_constants::{Requirement, parameters, value_of};
+use crate::plain_conditions::plain;
 use datum::{ColumnType, Datum, memcmp};
-use expr::{Comparison, EvalContext, Expr};
+use expr::{Comparison, EvalContext, Expr, is_identical};
 use plan::conditions::{is_switch, reads};
 use plan::keys::key_column;
+use plan::stack::with_stack;
 use std::cell::RefCell;
+use std::sync::Arc;
 
-/// A condition on parameters, and what it was when the query was planned.
-pub(crate) struct Switch {
-    condition: Expr,
+/// Something about the parameters that was so when the query was planned.
+pub(crate) enum Switch {
     /// `None` for NULL.
-    value: Option<bool>,
+    Decided { condition: Expr, value: Option<bool> },
+    /// The plan has this value in the parameter's place.
+    Replaced { parameter: Expr, value: Datum },
+    /// Whether the values in `expr` have let an index serve.
+    Tried { expr: Expr, requirement: Arc<Requirement>, is_met: bool },
 }
 
 impl Switch {
     pub fn holds(&self, eval: &EvalContext<'_>) -> bool {
-        self.condition.eval(&[], eval).is_ok_and(|own| own.as_bool() == self.value)
+        match self {
+            Self::Decided { condition, value } => {
+                condition.eval(&[], eval).is_ok_and(|own| own.as_bool() == *value)
+            }
+            Self::Replaced { parameter, value } => {
+                value_of(parameter, eval).is_some_and(|own| is_identical(&own, value))
+            }
+            Self::Tried { expr, requirement, is_met } => {
+                requirement.met_with_values(expr, eval).is_some() == *is_met
+            }
+        }
     }
 }
 
@@ -31,11 +49,13 @@ impl Switch {
 pub(crate) struct Decider<'a> {
     eval: &'a EvalContext<'a>,
     switches: RefCell<Vec<Switch>>,
+    /// Those of the tables so far.
+    pub requirements: Vec<Arc<Requirement>>,
 }
 
 impl<'a> Decider<'a> {
     pub fn new(eval: &'a EvalContext<'a>) -> Self {
-        Self { eval, switches: RefCell::default() }
+        Self { eval, switches: RefCell::default(), requirements: Vec::new() }
     }
 
     pub fn into_switches(self) -> Vec<Switch> {
@@ -45,7 +65,48 @@ impl<'a> Decider<'a> {
     /// What is left of the conditions that a row must meet.
     pub fn conjuncts(&self, mut conjuncts: Vec<Expr>) -> Vec<Expr> {
         conjuncts.iter_mut().for_each(|conjunct| self.conjunct(conjunct));
+        let mut conjuncts: Vec<Expr> =
+            conjuncts.into_iter().map(plain).flat_map(Expr::into_conjuncts).collect();
+        conjuncts.iter_mut().for_each(|conjunct| self.meet_requirements(conjunct, true));
         conjuncts.into_iter().flat_map(Expr::into_conjuncts).collect()
+    }
+
+    /// Replaces parameters by their values where that lets an index serve. `is_conjunct`: `expr` holds for every wanted row.
+    pub fn meet_requirements(&self, expr: &mut Expr, is_conjunct: bool) {
+        if self.requirements.is_empty() {
+            return;
+        }
+        for operand in expr.children_mut() {
+            with_stack(|| self.meet_requirements(operand, false));
+        }
+        for requirement in &self.requirements {
+            if !requirement.is_open_for(expr, is_conjunct) {
+                continue;
+            }
+            let mut switches = self.switches.borrow_mut();
+            let tried = |is_met| Switch::Tried {
+                expr: expr.clone(),
+                requirement: requirement.clone(),
+                is_met,
+            };
+            match (requirement.met_with_values(expr, self.eval), requirement.wide_predicate()) {
+                (None, _) => switches.push(tried(false)),
+                (Some(_), Some(predicate)) => {
+                    switches.push(tried(true));
+                    *expr = Expr::And(vec![expr.clone(), predicate.clone()]);
+                }
+                (Some(bound), None) => {
+                    let replaced = |parameter| {
+                        Some(Switch::Replaced {
+                            value: value_of(&parameter, self.eval)?,
+                            parameter,
+                        })
+                    };
+                    switches.extend(parameters(expr).into_iter().filter_map(replaced));
+                    *expr = bound;
+                }
+            }
+        }
     }
 
     fn conjunct(&self, conjunct: &mut Expr) {
@@ -147,7 +208,7 @@ impl<'a> Decider<'a> {
 
     fn rely_on(&self, condition: Expr, value: Option<bool>) {
         if condition.as_const().is_none() {
-            self.switches.borrow_mut().push(Switch { condition, value });
+            self.switches.borrow_mut().push(Switch::Decided { condition, value });
         }
     }
 }

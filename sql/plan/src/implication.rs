@@ -1,9 +1,9 @@
-//! Whether a statement's conditions imply the predicate of a partial index. Only constants count: a plan must be right
-//! for any values of its parameters.
+//! Whether a statement's conditions imply the predicate of a partial index. Only constants count: the optimizer puts the
+//! values of parameters in their place first.
 
-use crate::conditions::rejects_nulls;
+use crate::conditions::{rejects_nulls, unlabelled};
 use crate::keys::{encode_alike, key_column};
-use datum::{Datum, compare_as};
+use datum::{Datum, SqlType, compare_as};
 use expr::{Comparison, Expr};
 
 /// Whether `predicate` is true for every row for which all `conjuncts` are. May answer false when it is.
@@ -41,24 +41,30 @@ struct Restriction<'e> {
 
 impl<'e> Restriction<'e> {
     fn of(condition: &'e Expr) -> Option<Self> {
-        let (column, op, values) = match condition {
+        let list_op = |is_negated| if is_negated { Comparison::Ne } else { Comparison::Eq };
+        let (column, op, (ty, values)) = match condition {
             Expr::Column { .. } => return Some(Self::boolean(condition, &Datum::Bool(true))),
             Expr::Not(arg) => return Some(Self::boolean(arg, &Datum::Bool(false))),
             Expr::InList { arg, list, negated, .. } => {
-                (&**arg, if *negated { Comparison::Ne } else { Comparison::Eq }, list.as_slice())
+                (&**arg, list_op(*negated), constants(list)?)
+            }
+            // Dumps write IN in this form.
+            Expr::AnyAll { op, left, array, all } => {
+                let is_plain = op.def.comparison() == Some(list_op(*all))
+                    && op.order.is_none()
+                    && op.routine.is_none();
+                (&**left, list_op(*all), elements(array).filter(|_| is_plain)?)
             }
             _ => match condition.as_comparison()? {
-                (op, value @ Expr::Const(..), column) => {
-                    (column, op.swapped(), std::slice::from_ref(value))
+                (op, value, column) if unlabelled(value).as_const().is_some() => {
+                    (column, op.swapped(), constants(std::slice::from_ref(value))?)
                 }
-                (op, column, value) => (column, op, std::slice::from_ref(value)),
+                (op, column, value) => (column, op, constants(std::slice::from_ref(value))?),
             },
         };
-        let constant = |value: &'e Expr| {
-            let is_alike = encode_alike(value.sql_type(), column.sql_type());
-            value.as_const().filter(|value| is_alike && !value.is_null())
-        };
-        Some(Self { column, op, values: values.iter().map(constant).collect::<Option<_>>()? })
+        let is_comparable =
+            encode_alike(&ty, column.sql_type()) && !values.iter().any(|value| value.is_null());
+        is_comparable.then_some(Self { column, op, values })
     }
 
     fn boolean(column: &'e Expr, value: &'static Datum) -> Self {
@@ -67,11 +73,14 @@ impl<'e> Restriction<'e> {
 
     fn is_within(&self, wanted: &Self) -> bool {
         use Comparison::{Eq, Ge, Gt, Le, Lt, Ne};
-        if self.column != wanted.column || self.column.is_volatile() {
+        let is_same_column = self.column == wanted.column
+            || (key_column(self.column).is_some_and(|own| key_column(wanted.column) == Some(own))
+                && encode_alike(self.column.sql_type(), wanted.column.sql_type()));
+        if !is_same_column || self.column.is_volatile() {
             return false;
         }
+        let ty = self.column.sql_type();
         let passes = |op: Comparison, value: &Datum| {
-            let ty = self.column.sql_type();
             let holds = |other: &&Datum| op.holds(compare_as(ty, value, other));
             match op {
                 Ne => wanted.values.iter().all(holds),
@@ -82,8 +91,35 @@ impl<'e> Restriction<'e> {
             (Eq, op) | (Ge, op @ (Gt | Ge)) | (Le, op @ (Lt | Le)) => op,
             (Gt, Gt | Ge) => Ge,
             (Lt, Lt | Le) => Le,
+            (Ne, Ne) => {
+                let is_excluded = |value: &&Datum| {
+                    self.values.iter().any(|own| compare_as(ty, own, value).is_eq())
+                };
+                return wanted.values.iter().all(is_excluded);
+            }
             _ => return false,
         };
         self.values.iter().all(|value| passes(op, value))
+    }
+}
+
+/// The values of `exprs` and their type, if all are constants that compare alike.
+fn constants(exprs: &[Expr]) -> Option<(SqlType, Vec<&Datum>)> {
+    let ty = exprs.first()?.sql_type();
+    let value =
+        |expr| unlabelled(expr).as_const().filter(|_| encode_alike(Expr::sql_type(expr), ty));
+    Some((ty.clone(), exprs.iter().map(value).collect::<Option<_>>()?))
+}
+
+/// The same for the elements of an array.
+fn elements(array: &Expr) -> Option<(SqlType, Vec<&Datum>)> {
+    let ty = array.sql_type().element_type()?;
+    match unlabelled(array) {
+        Expr::Const(Datum::Array(array), _) => Some((ty, array.items.iter().collect())),
+        Expr::Array { elements, .. } => {
+            let (own, values) = constants(elements)?;
+            (!own.is_array()).then_some((ty, values))
+        }
+        _ => None,
     }
 }

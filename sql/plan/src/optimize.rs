@@ -30,8 +30,13 @@ pub trait Optimizer: Sync {
         env: Environment<'_>,
     ) -> Choice;
 
-    /// The conjuncts of `condition`, without what the parameters decide. They are right only for this execution.
-    fn decided(&self, condition: &Expr, env: Environment<'_>) -> Vec<Expr>;
+    /// The conjuncts of `condition`, which is over the table's row, as the parameters leave them. They are right only for this execution.
+    fn decided(
+        &self,
+        table: &Arc<TableDescriptor>,
+        condition: &Expr,
+        env: Environment<'_>,
+    ) -> Vec<Expr>;
 
     /// The estimate of an access that is already chosen, and of its filter.
     fn estimate_access(

@@ -218,3 +218,105 @@ async fn a_cursor_prefers_a_plan_that_starts_early() {
         assert_eq!(run(&mut c, scans).await != before, is_sorted, "{fraction}");
     }
 }
+
+/// Returns whether the execution uses the index, after comparing its answer with that of a scan.
+async fn uses(c: &mut Client, index: &str, arguments: &str) -> bool {
+    let sql = format!("execute q ({arguments})");
+    let answer = run(c, &sql).await;
+    let plan = run(c, &format!("explain {sql}")).await;
+    assert_eq!(answer, run(c, &format!("execute scan ({arguments})")).await, "{arguments}");
+    plan.contains(index)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_value_of_a_parameter_lets_an_index_serve() {
+    let (_db, mut c) = with_table().await;
+    let table = "create table j (id int primary key, status varchar(9), tries smallint, is_new bool, doc jsonb);
+        insert into j select g, case g % 500 when 0 then 'open' when 1 then 'retry' else 'done' end, g % 400, g % 300 = 0,
+            jsonb_build_object('a', g, 'b', -g) from generate_series(1, 3000) g; analyze j";
+    run(&mut c, table).await;
+    let dumped =
+        "(id) where ((status)::text = any ((array['open'::varchar, 'retry'::varchar])::text[]))";
+    for (index, types, condition, served, unserved) in [
+        (
+            "(id) where status = 'open'",
+            "text",
+            "status = $1",
+            &["'open'"][..],
+            &["'done'", "null"][..],
+        ),
+        ("(id) where status = 'open'", "varchar", "not (status <> $1)", &["'open'"], &["'retry'"]),
+        (dumped, "text", "status = $1", &["'open'", "'retry'"], &["'done'"]),
+        (
+            dumped,
+            "text[]",
+            "status = any ($1)",
+            &["'{open}'", "'{retry,open}'"],
+            &["'{open,done}'"],
+        ),
+        (
+            "(id) where status <> 'done'",
+            "text, text",
+            "status not in ($1, $2)",
+            &["'done', 'open'"],
+            &["'open', 'retry'"],
+        ),
+        ("(id) where tries < 3", "bigint", "tries <= $1", &["1", "2"], &["3"]),
+        ("(id) where is_new", "bool", "is_new = $1", &["true"], &["false"]),
+        (
+            "((doc ->> 'a'))",
+            "text, text",
+            "doc ->> $1 = $2",
+            &["'a', '5'", "'a', '6'"],
+            &["'b', '-5'"],
+        ),
+    ] {
+        let prepare = format!(
+            "create index special on j {index};
+            prepare q ({types}) as select sum(id), max(doc::text) from j where {condition};
+            prepare scan ({types}) as select sum(id) filter (where {condition}), max(doc::text) filter (where {condition}) from j"
+        );
+        run(&mut c, &prepare).await;
+        for (arguments, is_served) in
+            [(unserved, false), (served, true), (unserved, false), (served, true)]
+        {
+            for arguments in arguments {
+                assert_eq!(
+                    uses(&mut c, "special", arguments).await,
+                    is_served,
+                    "{condition}: {arguments}"
+                );
+            }
+        }
+        run(&mut c, "deallocate all; drop index special").await;
+    }
+    run(&mut c, "create index special on j (id) where status = 'open'; prepare q (text) as update j set tries = 0 where status = $1").await;
+    assert!(run(&mut c, "explain execute q ('open')").await.contains("special"));
+    c.expect(&[("execute q ('open')", "UPDATE 6"), ("execute q ('done')", "UPDATE 2988")]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_indexed_expression_serves_ranges_extremes_and_paths() {
+    let (_db, mut c) = with_table().await;
+    let indexes = "create index on t ((seen * 2)); create index on t ((doc #>> '{a,b}'))";
+    run(&mut c, "alter table t add doc jsonb; update t set doc = jsonb_build_object('a', jsonb_build_object('b', id))").await;
+    run(&mut c, indexes).await;
+    expect_few_keys(&mut c, &["seen * 2 between 10 and 20", "doc #>> array['a', 'b'] = '5'"]).await;
+    let extremes = "select min(seen * 2), max(seen * 2) from t";
+    assert_eq!(run(&mut c, extremes).await.lines().next(), Some("0|6000"));
+    assert!(!run(&mut c, &format!("explain {extremes}")).await.contains("Seq Scan"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_are_found_through_functions_of_rows() {
+    let (_db, mut c) = with_table().await;
+    let create = "create function is_early(row_of t) returns bool stable return row_of.id > 3 and row_of.id < 9;
+        create domain early as t check ((value).id < 9);
+        create function id_of(row_of early) returns int stable return (row_of).id";
+    run(&mut c, create).await;
+    expect_few_keys(&mut c, &["is_early(t)"]).await;
+    let absent = "select count(*) from (values (4), (-1)) v (n) left join t on t.id = v.n where is_early(t) is null";
+    assert_eq!(run(&mut c, absent).await.lines().next(), Some("1"));
+    let error = c.run("select id_of(t::early) from t").await;
+    assert!(error.contains("23514"), "{error}");
+}

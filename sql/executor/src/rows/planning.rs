@@ -102,7 +102,7 @@ pub(crate) fn choose_access(
     ctx: &ExecContext,
 ) -> Choice {
     in_environment(ctx, |optimizer, env| {
-        let conjuncts = condition.map(|own| optimizer.decided(own, env)).unwrap_or_default();
+        let conjuncts = condition.map(|own| optimizer.decided(table, own, env)).unwrap_or_default();
         optimizer.choose_access(table, conjuncts, &[], env)
     })
 }

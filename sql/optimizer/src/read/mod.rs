@@ -10,7 +10,7 @@ use crate::access::terms::FOREIGN;
 use crate::conditions::{comparison, terms_of};
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
-use crate::import;
+use crate::folding::fold;
 use crate::logical::{Col, Scan};
 use crate::plain_conditions::plain;
 use catalog::IndexDescriptor;
@@ -179,7 +179,7 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
             return Some(as_written);
         }
         // A query's conditions have their constants folded, as in `x % 10::bigint`.
-        predicate.transform(&mut |part| import::fold(part, estimator.env.eval));
+        predicate.transform(&mut |part| fold(part, estimator.env.eval));
         Some(plain(predicate))
     };
     let expressions_of =
