@@ -12,7 +12,6 @@ import settings
 from servers import HERE, Pair, Server, database
 
 PROTOCOLS = {"prepared": True, "as text": False}
-# Fifteen more kinds check that what was tuned on the first fifty carries over.
 KINDS = {"Everyday work": "everyday_queries.sql", "More everyday work": "everyday_more_queries.sql"}
 # Time ratios: the geometric mean, and the worst kind of work.
 GOALS = (1.0, 3.0)
