@@ -18,9 +18,12 @@ fn cargo_test_gives_each_test_a_process() {
         #[test] fn alone_too() { FIRST.set(()).unwrap() }
         #[test] #[ignore] fn broken() { panic!(\"its reason\") }";
     let dir = tempfile::tempdir().unwrap();
-    let (source, deps) = (dir.path().join("sample.rs"), dir.path().join("deps"));
+    // The runner knows a test program by its place, so the sample gets that of this one.
+    let own = std::env::current_exe().unwrap();
+    let place = own.parent().unwrap().strip_prefix(own.ancestors().nth(5).unwrap()).unwrap();
+    let (source, out) = (dir.path().join("sample.rs"), dir.path().join(place));
     std::fs::write(&source, tests).unwrap();
-    assert!(run(Command::new("rustc").arg("--test").arg(source).arg("--out-dir").arg(&deps)).0);
+    assert!(run(Command::new("rustc").arg("--test").arg(source).arg("--out-dir").arg(&out)).0);
     for (arguments, passes, expected) in [
         ("--test-threads 1", true, "ok. 2 passed; 0 failed; 1 ignored"),
         ("alone --skip too", true, "ok. 1 passed; 0 failed; 0 ignored"),
@@ -28,7 +31,7 @@ fn cargo_test_gives_each_test_a_process() {
         ("--list", true, "alone: test"),
     ] {
         let mut runner = Command::new(root().join("scripts/isolate-tests"));
-        let (has_passed, printed) = run(runner.arg(deps.join("sample")).args(arguments.split(' ')));
+        let (has_passed, printed) = run(runner.arg(out.join("sample")).args(arguments.split(' ')));
         assert!(has_passed == passes && printed.contains(expected), "{arguments}: {printed}");
     }
 }
