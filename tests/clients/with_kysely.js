@@ -1,8 +1,9 @@
 // Kysely, over node-postgres.
 
 const assert = require("node:assert/strict");
-const { Kysely, Migrator, PostgresDialect, sql } = require("kysely");
+const { Kysely, PostgresDialect, sql } = require("kysely");
 const { jsonArrayFrom } = require("kysely/helpers/postgres");
+const { Migrator } = require("kysely/migration");
 const { Pool } = require("pg");
 
 const db = new Kysely({ dialect: new PostgresDialect({ pool: new Pool() }) });

@@ -1,8 +1,8 @@
-// pg-boss, a job queue with one partition for each queue: six workers do 1,000 jobs, each once.
+// pg-boss, a job queue whose queues can have partitions of their own: six workers do 1,000 jobs, each once.
 
 const assert = require("node:assert/strict");
 const { setTimeout: sleep } = require("node:timers/promises");
-const PgBoss = require("pg-boss");
+const { PgBoss } = require("pg-boss");
 
 const JOBS = 1000;
 const BATCH = 50;
@@ -15,8 +15,13 @@ const range = (length) => Array.from({ length }, (_, n) => n);
 const bosses = range(WORKERS).map((n) => new PgBoss({ host, user, database, port: ports[n % ports.length], max: 2 }));
 const [boss] = bosses;
 
+async function countStates(queue) {
+  const byState = Object.groupBy(await boss.findJobs(queue), (job) => job.state);
+  return Object.fromEntries(Object.entries(byState).map(([state, jobs]) => [state, jobs.length]).sort());
+}
+
 async function runJobs() {
-  await boss.createQueue("mail");
+  await boss.createQueue("mail", { partition: true });
   const done = [];
   const busy = new Set();
   for (const worker of bosses) {
@@ -26,11 +31,11 @@ async function runJobs() {
     });
   }
   for (const batch of range(JOBS / BATCH)) {
-    const jobs = range(BATCH).map((n) => ({ name: "mail", data: { number: batch * BATCH + n } }));
-    await bosses[batch % WORKERS].insert(jobs);
+    const jobs = range(BATCH).map((n) => ({ data: { number: batch * BATCH + n } }));
+    await bosses[batch % WORKERS].insert("mail", jobs);
   }
   const deadline = Date.now() + 600_000;
-  while ((await boss.getQueueSize("mail", { before: "completed" })) > 0) {
+  while (done.length < JOBS || (await countStates("mail")).completed !== JOBS) {
     assert.ok(Date.now() < deadline, `only ${done.length} jobs were done`);
     await sleep(200);
   }
@@ -41,7 +46,7 @@ async function runJobs() {
 
 async function retryAndGiveUp() {
   await boss.createQueue("dead");
-  await boss.createQueue("report", { policy: "short", retryLimit: 1, deadLetter: "dead" });
+  await boss.createQueue("report", { partition: true, policy: "short", retryLimit: 1, deadLetter: "dead" });
   const id = await boss.send("report", { month: 7 });
   assert.equal(await bosses[1].send("report", { month: 8 }), null, "a short queue holds one waiting job");
   for (const [n, state] of ["retry", "failed"].entries()) {
@@ -56,11 +61,9 @@ async function main() {
   for (const each of bosses) await each.start();
   await retryAndGiveUp();
   await runJobs();
-  await boss.maintain();
-  const { queues } = await boss.countStates();
-  assert.equal(queues.mail.completed, JOBS);
-  for (const name of ["mail", "report", "dead"]) console.log(name, JSON.stringify(queues[name]));
-  await boss.clearStorage();
+  await boss.supervise();
+  for (const name of ["mail", "report", "dead"]) console.log(name, JSON.stringify(await countStates(name)));
+  await boss.deleteAllJobs();
   await boss.deleteQueue("report");
   assert.deepEqual((await boss.getQueues()).map((queue) => queue.name).sort(), ["__pgboss__send-it", "dead", "mail"]);
   await Promise.all(bosses.map((each) => each.stop()));
