@@ -1,5 +1,5 @@
 # `docker build -f Containerfile -t shanghai .` compiles the binary. `make image` brings its own stage `root` instead.
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN make build CARGO_TARGET_DIR=/target && scripts/image-root /target/optimised/shanghai /image

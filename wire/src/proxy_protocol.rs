@@ -10,6 +10,7 @@
 //! A *position* counts the bytes of the client's messages since its login. The order of all variants and fields is part of the format.
 
 use bytes::Bytes;
+use core_domain::record::with_postcard;
 use hmac::{Hmac, KeyInit, Mac};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -158,7 +159,7 @@ pub(crate) struct Answer {
 }
 
 fn encode(value: &impl Serialize, out: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(value, out).expect("plain data encodes into memory")
+    with_postcard(out, value)
 }
 
 /// Appends a length that counts itself, `prefix` and `value`.

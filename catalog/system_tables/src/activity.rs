@@ -94,7 +94,7 @@ fn tables(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
         }
         let own = context.usage.of([of.oid]);
         let indexed = context.usage.of(of.indexes.iter().map(|index| index.oid));
-        let indexed = Some(indexed).filter(|_| !of.indexes.is_empty());
+        let indexed = (!of.indexes.is_empty()).then_some(indexed);
         row = row
             .put("seq_scan", own.scans)
             .put("seq_tup_read", own.rows_read)

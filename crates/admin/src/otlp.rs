@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use telemetry::trace::{Trace, Value};
 use tokio::sync::{mpsc, oneshot};
-use tokio_rustls::rustls::crypto::ring;
 
 const QUEUED_TRACES_MAX: usize = 512;
 /// A request is sent once it has this many spans, or after [`BATCH_DELAY`].
@@ -106,7 +105,7 @@ fn connect(endpoint: &str) -> Result<SpanExporter, Box<dyn std::error::Error>> {
             .build()?,
         ("http/protobuf", true) => {
             let tls = hyper_rustls::HttpsConnectorBuilder::new()
-                .with_provider_and_native_roots(ring::default_provider())?;
+                .with_provider_and_native_roots(tls::provider())?;
             let client =
                 HyperClient::new(tls.https_only().enable_http1().build(), EXPORT_TIMEOUT, None);
             builder.with_http().with_http_client(client).build()?

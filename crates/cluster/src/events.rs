@@ -11,6 +11,7 @@
 use crate::transport::{Handler, Transport};
 use async_trait::async_trait;
 use bytes::Bytes;
+use core_domain::record::with_postcard;
 use core_domain::{DomainEvent, EventBus, LocalEvents, NodeId, SeenEvent, Subscriber};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -106,8 +107,7 @@ impl Events {
             };
             let number = self.sent.fetch_add(1, Ordering::Relaxed) + 1;
             let message = Message { life: self.life, number, events: waiting.into() };
-            let message = postcard::to_extend(&message, vec![FORMAT]);
-            let message = Bytes::from(message.expect("plain data encodes into memory"));
+            let message = Bytes::from(with_postcard(vec![FORMAT], &message));
             let begun = Instant::now();
             let call =
                 || self.transport.call(&address, EVENTS_SERVICE, message.clone(), CALL_TIMEOUT);
@@ -221,7 +221,7 @@ mod tests {
         let seen = LocalEvents::new(NodeId(2), Arc::new(SystemClock::default()));
         for (life, number, leader) in [(7, 1, 1), (7, 1, 1), (7, 2, 2), (7, 1, 1), (8, 1, 3)] {
             let message = Message { life, number, events: vec![seen.see(led_by(leader))] };
-            let payload = postcard::to_extend(&message, vec![FORMAT]).unwrap();
+            let payload = with_postcard(vec![FORMAT], &message);
             service.handle(payload.into()).await.unwrap();
         }
         for leader in 1..=3 {

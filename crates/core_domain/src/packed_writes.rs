@@ -290,9 +290,9 @@ mod tests {
         let owned = WRITES.map(|write| {
             (Key::from(write.key), write.value.map(Value::copy_from_slice), write.seen)
         });
-        let sent = postcard::to_stdvec(&owned[..]).unwrap();
+        let sent = postcard::to_vec(&owned[..]).unwrap();
         let packed: PackedWrites = WRITES.into_iter().collect();
-        assert_eq!(postcard::to_stdvec(&packed).unwrap(), sent);
+        assert_eq!(postcard::to_vec(&packed).unwrap(), sent);
         assert_eq!(postcard::from_bytes::<PackedWrites>(&sent).unwrap(), packed);
     }
 

@@ -32,6 +32,15 @@ pub const DEPTH_MAX: usize = 128;
 const POSTCARD: u8 = 1;
 const CBOR: u8 = 2;
 
+/// `header`, followed by `value` in postcard: for records and messages whose fields never change.
+///
+/// # Panics
+/// If `value` refuses to be serialized, which plain data never does.
+pub fn with_postcard(mut header: Vec<u8>, value: &(impl Serialize + ?Sized)) -> Vec<u8> {
+    postcard::to_extend(value, &mut header).expect("plain data encodes into memory");
+    header
+}
+
 /// A record that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RecordError {

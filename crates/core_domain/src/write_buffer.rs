@@ -26,7 +26,7 @@ pub type BufferedWrite = Option<Value>;
 #[derive(Clone, Debug, Default)]
 pub struct WriteBuffer {
     /// Each key's writes, oldest first: only the last counts, the others serve `rollback_to`.
-    writes: BTreeMap<Key, SmallVec<[(u64, BufferedWrite); 1]>>,
+    writes: BTreeMap<Key, SmallVec<(u64, BufferedWrite), 1>>,
     /// Keys in the order of their writes, for undoing.
     history: Vec<(u64, Key)>,
     sequence: u64,

@@ -152,10 +152,11 @@ pub(crate) fn secure_url(text: &str) -> Result<Url, Denial> {
 }
 
 async fn get(url: &Url) -> Result<Value, Denial> {
+    tls::install_provider();
     let builder = reqwest::Client::builder().timeout(TIMEOUT);
     let builder = match url.scheme() {
         "https" => builder.https_only(true),
-        _ => builder.no_proxy().redirect(reqwest::redirect::Policy::none()),
+        _ => builder.tls_certs_only([]).no_proxy().redirect(reqwest::redirect::Policy::none()),
     };
     // Only the debug form has the cause.
     let mut response = builder

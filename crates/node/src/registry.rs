@@ -146,7 +146,7 @@ impl Entry for ClusterSettings {
 /// The node counter.
 impl Entry for u64 {
     fn encode(&self) -> Value {
-        postcard::to_stdvec(self).expect("a number encodes into memory").into()
+        postcard::to_vec(self).expect("a number encodes into memory").into()
     }
 
     fn decode(key: &Key, value: &[u8]) -> Result<Self, KvError> {

@@ -306,7 +306,7 @@ fn take(bytes: &mut Bytes) -> Option<Bytes> {
 }
 
 fn put_postcard<T: Serialize>(out: &mut BytesMut, value: &T) {
-    out.put_slice(&postcard::to_stdvec(value).expect("plain data encodes into memory"));
+    out.put_slice(&postcard::to_vec(value).expect("plain data encodes into memory"));
 }
 
 /// The family's number in commands and snapshots: on disk, so never renumbered.

@@ -22,8 +22,9 @@ pub mod pulse;
 
 use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use crate::snapshot::{LiveSnapshot, SnapshotData};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use cluster::{Peer, Transport, TransportError};
+use core_domain::record::with_postcard;
 use core_domain::version::Feature;
 use core_domain::{NodeId, RangeId, ReplicaId};
 use futures::{Stream, StreamExt};
@@ -292,7 +293,7 @@ fn refused(address: &str, reason: &str) -> TransportError {
 }
 
 fn encode_one(envelope: &Envelope) -> Bytes {
-    postcard::to_stdvec(envelope).expect("plain data encodes into memory").into()
+    postcard::to_vec(envelope).expect("plain data encodes into memory").into()
 }
 
 pub fn decode_one(bytes: &[u8]) -> Result<Envelope, String> {
@@ -300,10 +301,7 @@ pub fn decode_one(bytes: &[u8]) -> Result<Envelope, String> {
 }
 
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
-    let mut out = BytesMut::new().writer();
-    out.get_mut().put_u8(VERSION);
-    postcard::to_io(value, &mut out).expect("plain data encodes into memory");
-    out.into_inner().freeze()
+    with_postcard(vec![VERSION], value).into()
 }
 
 pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, String> {

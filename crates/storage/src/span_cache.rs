@@ -43,7 +43,7 @@ const CREDIT_MAX: i64 = 8 * 4096;
 
 /// The groups of a user key (`keyspace::encode_key`), or a bound between the versions of two keys. Most are inline, because
 /// a search spends its time waiting for memory.
-type Groups = SmallVec<[u8; 56]>;
+type Groups = SmallVec<u8, 56>;
 
 pub struct SpanCache {
     shards: Box<[RwLock<Shard>]>,
@@ -113,7 +113,7 @@ impl SpanCache {
         let earned = (cost * eighths) as i64;
         let add = |credit: i64| (credit < CREDIT_MAX).then(|| CREDIT_MAX.min(credit + earned));
         // It fails only if the credit is at its limit.
-        let _ = self.credit.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.credit.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Reads one page from `engine`, if the misses so far have paid for it. Returns whether it has added one.

@@ -23,9 +23,10 @@ pub fn negotiated(connection: &CommonState) -> Option<(&'static str, String, i32
 
 /// The subject, the serial number in hexadecimal after `0x`, and the issuer.
 pub fn identity(certificate: &CertificateDer<'_>) -> Option<[String; 3]> {
-    let own = Certificate::from_der(certificate).ok()?.tbs_certificate;
+    let certificate = Certificate::from_der(certificate).ok()?;
+    let own = certificate.tbs_certificate();
     let path =
-        |name: &Name| name.0.iter().fold(String::new(), |path, part| format!("{path}/{part}"));
-    let serial = own.serial_number.to_string().replace(':', "");
-    Some([path(&own.subject), format!("0x{serial}"), path(&own.issuer)])
+        |name: &Name| name.iter_rdn().fold(String::new(), |path, part| format!("{path}/{part}"));
+    let serial = own.serial_number().to_string().replace(':', "");
+    Some([path(own.subject()), format!("0x{serial}"), path(own.issuer())])
 }

@@ -61,6 +61,22 @@ fn file_error(path: &Path, cause: impl Display) -> Error {
     Error(format!("{}: {cause}", path.display()))
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// Makes ring the provider of the libraries that take the process's default, as HTTP clients do.
+pub fn install_provider() {
+    // It fails only if that has been done before.
+    let _ = Arc::unwrap_or_clone(provider()).install_default();
+}
+
+/// Whether the system trusts any authority. If not, an HTTP client that asks for those cannot be built, even for plain HTTP.
+pub fn has_system_roots() -> bool {
+    !rustls_native_certs::load_native_certs().certs.is_empty()
+}
+
+/// The cryptography of every TLS connection.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange; the alternative, AWS-LC, is a large C library"
+)]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -10,6 +10,7 @@
 //! ```
 
 use core_domain::blocking::spawn_blocking;
+use core_domain::record::with_postcard;
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvError, KvResult, Seen, TableId, Timestamp, Value};
 use serde::Serialize;
@@ -122,7 +123,7 @@ fn hint(stored: &[u8]) -> KvResult<Hint> {
 }
 
 fn encode(format: u8, stored: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(stored, vec![format]).expect("plain data")
+    with_postcard(vec![format], stored)
 }
 
 fn decode<T: DeserializeOwned>(format: u8, stored: &[u8]) -> KvResult<T> {

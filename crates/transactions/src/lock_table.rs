@@ -102,7 +102,7 @@ pub struct LockTable {
 #[derive(Default)]
 struct KeyLocks {
     is_fair: bool,
-    holders: SmallVec<[(TxnId, LockMode); 1]>,
+    holders: SmallVec<(TxnId, LockMode), 1>,
     queue: VecDeque<Waiter>,
 }
 

@@ -20,6 +20,7 @@
 //! before, but commits after the search for leftovers, keeps its record until the next search.
 
 use core_domain::prepared::recorded_at;
+use core_domain::record::with_postcard;
 use core_domain::{Key, KvError, LockMode, Timestamp, TxnId, TxnStatus, Value};
 use replication::EngineOp;
 use serde::{Deserialize, Serialize};
@@ -153,10 +154,9 @@ impl Intents {
     pub fn encode(&self) -> Vec<u8> {
         let secondaries = self.write.as_ref().and_then(|write| write.secondaries.as_deref());
         match secondaries {
-            None => postcard::to_extend(self, vec![FORMAT]),
-            Some(keys) => postcard::to_extend(&(self, keys), vec![FORMAT_ASYNC]),
+            None => with_postcard(vec![FORMAT], self),
+            Some(keys) => with_postcard(vec![FORMAT_ASYNC], &(self, keys)),
         }
-        .expect("plain data encodes into memory")
     }
 
     pub fn decode(stored: &[u8]) -> Result<Self, KvError> {

@@ -65,7 +65,7 @@ impl Pool {
     /// Reserves `bytes` unless the pool would then hold more than `used_max`.
     pub fn try_grow(&self, bytes: usize, used_max: usize) -> Result<(), Exhausted> {
         let grow = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= used_max);
-        let grown = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow);
+        let grown = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, grow);
         grown.map(drop).map_err(|used| Exhausted { wanted: bytes, used })
     }
 

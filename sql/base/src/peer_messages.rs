@@ -1,13 +1,14 @@
 //! The encoding of what the SQL layers of two nodes ask each other: a version byte, then postcard.
 
 use bytes::Bytes;
+use core_domain::record::with_postcard;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const FORMAT: u8 = 3;
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {
-    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+    with_postcard(vec![FORMAT], message).into()
 }
 
 pub fn decode<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {

@@ -232,7 +232,7 @@ impl Disk {
             return Err(io::ErrorKind::StorageFull.into());
         }
         let grow = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.bytes_max);
-        match self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
+        match self.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, grow) {
             Ok(_) => Ok(()),
             Err(_) => Err(io::Error::other(format!(
                 "The used disk space during the spilling process has exceeded the allowable limit of {}. \

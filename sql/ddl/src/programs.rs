@@ -23,9 +23,8 @@ pub(super) fn change_routine(
             let mut routine = RoutineDescriptor::clone(routine);
             apply_options(options, &mut routine, ctx)?;
             let has_body = !routine.is_syntax();
-            return Ok(
-                Some(routine::create_routine(change, routine, *or_replace)?).filter(|_| has_body)
-            );
+            let oid = routine::create_routine(change, routine, *or_replace)?;
+            return Ok(has_body.then_some(oid));
         }
         RoutineChange::Alter(oid, action) => {
             let old = ctx

@@ -87,7 +87,7 @@ impl Record {
     fn encode(&self) -> SqlResult<Vec<u8>> {
         let mut bytes = Vec::with_capacity(256);
         bytes.resize(LENGTH_BYTES, 0);
-        let mut bytes = postcard::to_extend(self, bytes)
+        postcard::to_extend(self, &mut bytes)
             .map_err(|error| SqlError::internal(error.to_string()))?;
         let length = (bytes.len() - LENGTH_BYTES) as u32;
         bytes[..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());

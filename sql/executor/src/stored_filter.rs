@@ -155,7 +155,7 @@ impl StoredFilter {
 impl Pushdown for StoredFilter {
     fn encode(&self) -> Bytes {
         // A range ignores a pushdown that it cannot decode.
-        postcard::to_stdvec(self).unwrap_or_default().into()
+        postcard::to_vec(self).unwrap_or_default().into()
     }
 
     fn apply(&self, value: &[u8], out: &mut Vec<u8>) -> bool {

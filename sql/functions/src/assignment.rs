@@ -84,7 +84,10 @@ fn replaced(
         |(part, all): (&Bounds, &Bounds)| all.contains(part.start()) && all.contains(part.end());
     let new = match (&*old, part) {
         ([], _) => part.to_vec(),
-        ([old], [part]) => vec![*old.start().min(part.start())..=*old.end().max(part.end())],
+        ([old], [part]) => {
+            let widened = *old.start().min(part.start())..=*old.end().max(part.end());
+            vec![widened]
+        }
         _ if part.iter().zip(&old).all(is_within) => old.clone(),
         _ => return Err(subscript_error("array subscript out of range")),
     };

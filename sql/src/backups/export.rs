@@ -334,8 +334,7 @@ impl Backup<'_> {
 
     async fn export(&self, writer: &mut DataWriter, link: Link, span: Span) -> SqlResult<()> {
         let server = &self.run.server;
-        let mut rest =
-            Some(Export::new(span, Some(link.start).filter(|_| !link.is_full()), link.end));
+        let mut rest = Some(Export::new(span, (!link.is_full()).then_some(link.start), link.end));
         let mut estimated = Instant::now();
         while let Some(export) = rest {
             let (began, written) = (Instant::now(), writer.bytes());

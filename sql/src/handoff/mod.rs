@@ -19,6 +19,7 @@ pub(crate) mod record;
 pub(crate) mod resolve;
 pub(crate) mod service;
 
+use core_domain::record::with_postcard;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
@@ -132,7 +133,7 @@ async fn forget(
 }
 
 fn encode<T: Serialize>(record: &T) -> Value {
-    postcard::to_extend(record, vec![FORMAT]).expect("plain data encodes into memory").into()
+    with_postcard(vec![FORMAT], record).into()
 }
 
 fn decode<T: serde::de::DeserializeOwned>(stored: &[u8]) -> SqlResult<T> {

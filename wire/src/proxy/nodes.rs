@@ -127,7 +127,7 @@ impl Node {
 
     pub fn take_surplus(&self) -> bool {
         self.surplus
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1))
             .is_ok()
     }
 }

@@ -424,7 +424,7 @@ impl Relay {
     pub fn begin_catch_up(&mut self, until: u64) {
         let original = std::mem::take(&mut self.progress);
         let catch_up = CatchUp { matched: self.seen.blank(), until, original };
-        self.catch_up = Some(catch_up).filter(|_| self.seen.length() > 0);
+        self.catch_up = (self.seen.length() > 0).then_some(catch_up);
     }
 }
 

@@ -288,7 +288,7 @@ impl Session {
         let (deadline, mut has_committed) =
             (Instant::now() + self.proxy.config.failover_timeout, false);
         let (proxy, mut last_miss) = (self.proxy.clone(), Miss::silent());
-        let avoided = Some(self.placement.0.clone()).filter(|_| cause != Cause::Divergence);
+        let avoided = (cause != Cause::Divergence).then(|| self.placement.0.clone());
         while Instant::now() < deadline {
             for node in proxy.nodes.candidates(avoided.as_ref()) {
                 let moving = timeout_at(deadline, self.move_to(&node, cause, &mut has_committed));

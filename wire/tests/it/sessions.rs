@@ -57,7 +57,7 @@ async fn encryption_is_negotiated() {
     let mut roots = rustls::RootCertStore::empty();
     let certificate = CertificateDer::from_pem_file(directory.path().join("sql.crt"));
     roots.add(certificate.expect("kept")).expect("well formed");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = tls::provider();
     let client = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring speaks TLS 1.3")

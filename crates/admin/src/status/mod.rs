@@ -38,6 +38,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::block_in_place;
+use core_domain::record::with_postcard;
 use core_domain::{Span, record};
 use history::{Detail, Entry, History, Measurement, Newest, SAMPLE_INTERVAL_MS, Sample};
 use parking_lot::Mutex;
@@ -273,7 +274,7 @@ impl ClusterStatus {
     async fn take_samples(self: Arc<Self>) {
         let measure = || block_in_place(|| Measurement::take(&self.node));
         let mut before = measure();
-        for count in 1_u64.. {
+        for count in 1..=u64::MAX {
             let at = (now_ms() + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
             tokio::time::sleep(Duration::from_millis(at.saturating_sub(now_ms()) + 1)).await;
             let now = measure();
@@ -316,7 +317,7 @@ impl Handler for ClusterStatus {
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+    with_postcard(vec![FORMAT], message).into()
 }
 
 /// Also returns the bytes that follow.

@@ -10,8 +10,8 @@ use std::ffi::OsString;
 use url::Url;
 
 const URL_BYTES_MAX: usize = 2000;
-/// `object_store` reads these two from the environment itself, under exactly these names.
-const WEB_IDENTITY: [&str; 2] = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"];
+/// `AWS_ENDPOINT_URL_S3` and `AWS_USE_DUALSTACK_ENDPOINT`. An environment that has them for other programs must not redirect backups.
+const IGNORED: [Key; 2] = [Key::S3Endpoint, Key::UseDualstackEndpoint];
 
 /// The variables that `object_store` knows and that are not empty, ordered by name and without blanks around their values.
 /// A later one overrides its synonym.
@@ -45,13 +45,10 @@ impl Environment {
             let Some(name) = name.to_str().filter(|name| name.starts_with("AWS_")) else {
                 continue;
             };
-            let Ok(key) = name.to_ascii_lowercase().parse() else { continue };
+            let key = name.to_ascii_lowercase().parse().ok();
+            let Some(key) = key.filter(|key| !IGNORED.contains(key)) else { continue };
             let value = value.into_string().map_err(|_| invalid(name, "is not UTF-8"))?;
-            let trimmed = value.trim();
-            if trimmed != value && WEB_IDENTITY.contains(&name) {
-                return Err(invalid(name, "begins or ends with a blank or a line break"));
-            }
-            settings.push(Setting { name: name.to_owned(), key, value: trimmed.to_owned() });
+            settings.push(Setting { name: name.to_owned(), key, value: value.trim().to_owned() });
         }
         settings.sort_by(|a, b| a.name.cmp(&b.name));
         let (empty, settings): (Vec<_>, Vec<_>) =
@@ -82,7 +79,7 @@ impl Environment {
     pub fn source(&self) -> Result<Source> {
         let has = |key| self.get(key).is_some();
         let keys = [Key::AccessKeyId, Key::SecretAccessKey].map(has);
-        let web = WEB_IDENTITY.map(|name| self.settings.iter().any(|setting| setting.name == name));
+        let web = [Key::WebIdentityTokenFile, Key::RoleArn].map(has);
         let container =
             [Key::ContainerCredentialsFullUri, Key::ContainerAuthorizationTokenFile].map(has);
         let missing = match (keys, web, container) {
@@ -110,6 +107,8 @@ impl Setting {
             self.key,
             Key::AccessKeyId
                 | Key::SecretAccessKey
+                | Key::WebIdentityTokenFile
+                | Key::RoleArn
                 | Key::ContainerCredentialsRelativeUri
                 | Key::ContainerCredentialsFullUri
                 | Key::ContainerAuthorizationTokenFile
@@ -201,6 +200,13 @@ mod tests {
     }
 
     #[test]
+    fn the_endpoints_of_other_programs_do_not_redirect_backups() {
+        let others =
+            [("AWS_ENDPOINT_URL_S3", "http://127.0.0.1/"), ("AWS_USE_DUALSTACK_ENDPOINT", "true")];
+        assert!(parse(&others).unwrap().settings.is_empty());
+    }
+
+    #[test]
     fn half_a_source_is_refused_with_the_name_of_the_other_half() {
         for (name, value, missing) in [
             ("AWS_WEB_IDENTITY_TOKEN_FILE", "/token", "AWS_ROLE_ARN"),
@@ -217,7 +223,6 @@ mod tests {
         for (name, value) in [
             ("AWS_ENDPOINT_URL", ""),
             ("AWS_ENDPOINT_URL", " "),
-            ("AWS_ROLE_ARN", "secret "),
             ("AWS_ENDPOINT", "http://secret/a b"),
             ("AWS_ENDPOINT_URL", "http:secret"),
             ("AWS_ENDPOINT_URL", "http://secret:99999"),

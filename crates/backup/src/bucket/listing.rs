@@ -16,7 +16,9 @@ pub(super) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Filtered(ReqwestConnector::default().connect(options)?)))
+        tls::install_provider();
+        let options = options.clone().with_no_system_certificates(!tls::has_system_roots());
+        Ok(HttpClient::new(Filtered(ReqwestConnector::default().connect(&options)?)))
     }
 }
 

@@ -42,7 +42,8 @@ fn build(
     environment: &Environment,
     without: Option<&str>,
 ) -> object_store::Result<AmazonS3> {
-    let mut builder = AmazonS3Builder::new();
+    // Not every server has the request that deletes several objects.
+    let mut builder = AmazonS3Builder::new().with_disable_bulk_delete(true);
     for setting in &environment.settings {
         if without != Some(&setting.name) || setting.is_credential() {
             builder = builder.with_config(setting.key, &setting.value);

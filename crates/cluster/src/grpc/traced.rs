@@ -30,7 +30,7 @@ pub(super) fn unwrap_answer(call: &Span, answer: &Bytes) -> Option<Bytes> {
 }
 
 fn prefixed(head: &impl Serialize, rest: &[u8]) -> Bytes {
-    let mut message = postcard::to_stdvec(head).expect("plain data encodes into memory");
+    let mut message = postcard::to_vec(head).expect("plain data encodes into memory");
     message.extend_from_slice(rest);
     message.into()
 }

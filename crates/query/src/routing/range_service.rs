@@ -13,6 +13,7 @@ use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
+use core_domain::record::with_postcard;
 use core_domain::{Generation, Key, NodeId, RangeId, Timestamp, TxnId};
 use replication::{RangeDescriptor, Replica, ReplicaPlace};
 use serde::de::DeserializeOwned;
@@ -141,7 +142,7 @@ pub(crate) struct Unanswered {
 }
 
 pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
-    postcard::to_extend(message, vec![FORMAT]).expect("plain data encodes into memory").into()
+    with_postcard(vec![FORMAT], message).into()
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &Bytes) -> Result<T, String> {

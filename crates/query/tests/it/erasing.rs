@@ -145,7 +145,7 @@ async fn a_node_alone_waits_for_its_readers_and_not_for_the_retention() {
     let tuning = keeping(Duration::from_secs(3600));
     // As the register of nodes says it.
     let txn = begin(&kv).await;
-    txn.put(next_node_key(), postcard::to_stdvec(&2u64).unwrap().into()).unwrap();
+    txn.put(next_node_key(), postcard::to_vec(&2u64).unwrap().into()).unwrap();
     txn.commit().await.unwrap();
     fill(&kv).await;
     let then = kv.now().await.unwrap();

@@ -79,7 +79,7 @@ pub fn index_of(key: &[u8]) -> Option<u64> {
 
 /// A small record: version, checksum, content.
 pub fn seal<T: Serialize>(value: &T) -> Bytes {
-    let content = postcard::to_stdvec(value).expect("plain data encodes into memory");
+    let content = postcard::to_vec(value).expect("plain data encodes into memory");
     let mut out = BytesMut::with_capacity(5 + content.len());
     out.put_u8(VERSION);
     out.put_u32_le(crc32fast::hash(&content));
@@ -107,7 +107,7 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
         }
         EntryPayload::Membership(membership) => {
             out.put_u8(2);
-            let content = postcard::to_stdvec(membership).expect("plain data encodes into memory");
+            let content = postcard::to_vec(membership).expect("plain data encodes into memory");
             out.put_slice(&content);
         }
     }

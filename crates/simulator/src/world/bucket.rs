@@ -3,12 +3,12 @@
 use crate::dice::Dice;
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, TryFutureExt};
+use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
-    Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use parking_lot::Mutex;
 use std::fmt;
@@ -17,9 +17,9 @@ use std::time::Duration;
 
 const LATENCY_MS_MAX: u64 = 40;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Bucket {
-    objects: InMemory,
+    objects: Arc<InMemory>,
     link: Arc<Mutex<Link>>,
 }
 
@@ -32,7 +32,7 @@ struct Link {
 impl Bucket {
     pub fn new(dice: Dice) -> Arc<Self> {
         let link = Arc::new(Mutex::new(Link { dice, failure_percent: 0 }));
-        Arc::new(Self { objects: InMemory::new(), link })
+        Arc::new(Self { objects: Arc::new(InMemory::new()), link })
     }
 
     pub fn change_failure_percent(&self, change: impl FnOnce(u64) -> u64) {
@@ -89,8 +89,16 @@ impl ObjectStore for Bucket {
         self.call(self.objects.get_opts(at, options)).await
     }
 
-    async fn delete(&self, at: &Path) -> Result<()> {
-        self.call(self.objects.delete(at)).await
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let bucket = self.clone();
+        let delete = move |at: Path| {
+            let bucket = bucket.clone();
+            async move { bucket.call(bucket.objects.delete(&at)).await.map(|()| at) }
+        };
+        paths.and_then(delete).boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
@@ -105,11 +113,7 @@ impl ObjectStore for Bucket {
         self.call(self.objects.list_with_delimiter(prefix)).await
     }
 
-    async fn copy(&self, from: &Path, to: &Path) -> Result<()> {
-        self.call(self.objects.copy(from, to)).await
-    }
-
-    async fn copy_if_not_exists(&self, from: &Path, to: &Path) -> Result<()> {
-        self.call(self.objects.copy_if_not_exists(from, to)).await
+    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
+        self.call(self.objects.copy_opts(from, to, options)).await
     }
 }

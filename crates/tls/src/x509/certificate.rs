@@ -75,7 +75,7 @@ impl Certificate {
         }
         let signed = Signed::from_der(der)?;
         let content: Content = signed.content.decode_as()?;
-        let all = content.extensions.as_deref().unwrap_or_default();
+        let all = content.extensions().map_or(&[][..], Vec::as_slice);
         let issuer: Option<AuthorityKeyIdentifier> =
             extension(all, oid::ID_CE_AUTHORITY_KEY_IDENTIFIER)?;
         Ok(Self {
@@ -96,7 +96,7 @@ impl Certificate {
 
     /// The first one.
     pub fn common_name(&self) -> Option<String> {
-        let name = names::attributes(&self.content.subject, rfc4519::CN).next()?;
+        let name = names::attributes(self.content.subject(), rfc4519::CN).next()?;
         names::text(name).filter(|name| !name.contains('\0'))
     }
 
@@ -105,18 +105,18 @@ impl Certificate {
     }
 
     pub(super) fn key(&self) -> &SubjectPublicKeyInfoOwned {
-        &self.content.subject_public_key_info
+        self.content.subject_public_key_info()
     }
 
     /// The caller still has to verify the signature.
     pub(super) fn names_as_issuer(&self, other: &Self) -> bool {
         let ids = self.issuer_key_id.as_ref().zip(other.key_id.as_ref());
         ids.is_none_or(|(named, actual)| named == actual)
-            && names::are_equal(&self.content.issuer, &other.content.subject)
+            && names::are_equal(self.content.issuer(), other.content.subject())
     }
 
     pub(super) fn is_self_issued(&self) -> bool {
-        names::are_equal(&self.content.issuer, &self.content.subject)
+        names::are_equal(self.content.issuer(), self.content.subject())
     }
 
     pub(super) fn has_ca_flag(&self) -> bool {
@@ -125,10 +125,11 @@ impl Certificate {
 
     /// The checks of every certificate in a path.
     pub(super) fn check_use(&self, purpose: Purpose, now: UnixTime) -> Result<()> {
-        let (validity, now) = (&self.content.validity, now.as_secs());
+        let (validity, now) = (self.content.validity(), now.as_secs());
         self.require(validity.not_before.to_unix_duration().as_secs() <= now, "is not yet valid")?;
         self.require(now <= validity.not_after.to_unix_duration().as_secs(), "has expired")?;
-        let mut critical = self.content.extensions.iter().flatten().filter(|own| own.critical);
+        let mut critical =
+            self.content.extensions().into_iter().flatten().filter(|own| own.critical);
         let are_known = critical.all(|own| KNOWN_EXTENSIONS.contains(&own.extn_id));
         self.require(are_known, "has an unknown critical extension")?;
         let needed = match purpose {
@@ -157,7 +158,7 @@ impl Certificate {
         authorities_below: usize,
         ends_path: bool,
     ) -> Result<()> {
-        let is_old_root = self.content.version == Version::V1 && self.is_self_issued();
+        let is_old_root = self.content.version() == Version::V1 && self.is_self_issued();
         let is_authority = match &self.basic_constraints {
             Some(constraints) => constraints.ca,
             None => ends_path && (is_old_root || self.key_usage.is_some()),
@@ -174,7 +175,7 @@ impl Certificate {
     }
 
     pub(super) fn refusal(&self, reason: &str) -> Error {
-        let subject = String::from_iter(self.content.subject.to_string().chars().take(200));
+        let subject = String::from_iter(self.content.subject().to_string().chars().take(200));
         error(format_args!("the certificate {subject:?} {reason}"))
     }
 }
@@ -190,13 +191,13 @@ fn count_oids(der: &[u8], depth: usize) -> usize {
 }
 
 /// Fails if the extension is damaged or repeated.
-pub(super) fn extension<T: DecodeOwned>(
+pub(super) fn extension<T: DecodeOwned<Error = der::Error>>(
     all: &[Extension],
     id: ObjectIdentifier,
 ) -> der::Result<Option<T>> {
     let mut found = all.iter().filter(|own| own.extn_id == id);
     match (found.next(), found.next()) {
         (only, None) => only.map(|own| T::from_der(own.extn_value.as_bytes())).transpose(),
-        (_, Some(_)) => Err(der::ErrorKind::SetDuplicate.into()),
+        (_, Some(_)) => Err(der::ErrorKind::Value { tag: Tag::Sequence }.into()),
     }
 }

@@ -15,8 +15,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::Name;
 
 pub(super) fn attributes(name: &Name, id: ObjectIdentifier) -> impl Iterator<Item = &Any> {
-    let all = name.0.iter().flat_map(|part| part.0.iter());
-    all.filter(move |own| own.oid == id).map(|own| &own.value)
+    name.iter().filter(move |own| own.oid == id).map(|own| &own.value)
 }
 
 pub(super) fn text(value: &Any) -> Option<String> {
@@ -30,7 +29,7 @@ pub(super) fn text(value: &Any) -> Option<String> {
 }
 
 pub(super) fn are_equal(left: &Name, right: &Name) -> bool {
-    left.0.len() == right.0.len() && starts_with(left, right)
+    left.len() == right.len() && starts_with(left, right)
 }
 
 /// Case, repeated blanks and the type of a string do not count (RFC 5280, 7.1).
@@ -39,10 +38,10 @@ fn starts_with(name: &Name, prefix: &Name) -> bool {
         Some(Vec::from_iter(text(value)?.split_ascii_whitespace().map(str::to_ascii_lowercase)))
     };
     let is_same = |a: &Any, b: &Any| a == b || folded(a).is_some_and(|a| Some(a) == folded(b));
-    name.0.len() >= prefix.0.len()
-        && zip(&name.0, &prefix.0).all(|(left, right)| {
-            left.0.len() == right.0.len()
-                && zip(left.0.iter(), right.0.iter())
+    name.len() >= prefix.len()
+        && zip(name.iter_rdn(), prefix.iter_rdn()).all(|(left, right)| {
+            left.len() == right.len()
+                && zip(left.iter(), right.iter())
                     .all(|(a, b)| a.oid == b.oid && is_same(&a.value, &b.value))
         })
 }
@@ -96,8 +95,8 @@ pub(super) fn check_constraints(
 
 fn names_of(certificate: &Certificate) -> Vec<GeneralName> {
     let (subject, mut names) =
-        (&certificate.content.subject, certificate.alternative_names.clone());
-    names.extend((!subject.0.is_empty()).then(|| GeneralName::DirectoryName(subject.clone())));
+        (certificate.content.subject(), certificate.alternative_names.clone());
+    names.extend((!subject.is_empty()).then(|| GeneralName::DirectoryName(subject.clone())));
     let mailboxes =
         attributes(subject, EMAIL_ADDRESS).filter_map(|own| Ia5String::new(own.value()).ok());
     names.extend(mailboxes.map(GeneralName::Rfc822Name));

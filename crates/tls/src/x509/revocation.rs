@@ -55,7 +55,7 @@ impl RevocationList {
     }
 
     fn has(&self, certificate: &Certificate) -> bool {
-        let number = certificate.content.serial_number.as_bytes();
+        let number = certificate.content.serial_number().as_bytes();
         self.content.entries.iter().flatten().any(|entry| entry.serial_number.as_bytes() == number)
     }
 
@@ -100,7 +100,7 @@ pub(super) fn check(
     now: UnixTime,
 ) -> crate::Result<()> {
     let mut lists = Vec::from_iter(&store.revocations);
-    lists.retain(|list| names::are_equal(&list.content.issuer, &certificate.content.issuer));
+    lists.retain(|list| names::are_equal(&list.content.issuer, certificate.content.issuer()));
     let needs_list = store.requires_lists
         || lists.iter().any(|list| list.covers(certificate, store.requires_lists));
     if let Some(issuer) = issuer {

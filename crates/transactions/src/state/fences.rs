@@ -14,6 +14,7 @@
 
 use crate::request::{ForeignIntent, RangeError};
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::record::with_postcard;
 use core_domain::{Cutoff, Key, KvError, ReadSpan, Span, Timestamp, TxnId};
 use replication::EngineOp;
 use serde::{Deserialize, Serialize};
@@ -76,12 +77,10 @@ impl Fence {
     }
 
     pub fn op(&self, start: &Key, txn: TxnId) -> EngineOp {
-        let mut record = postcard::to_extend(self, vec![FORMAT, KIND]);
+        let mut record = with_postcard(vec![FORMAT, KIND], self);
         if let Some(exempt) = &self.exempt {
-            record =
-                record.and_then(|record| postcard::to_extend(&(exempt, &self.abandoned), record));
+            record = with_postcard(record, &(exempt, &self.abandoned));
         }
-        let record = record.expect("plain data encodes into memory");
         EngineOp::put(Cf::Txn, record_key(start, txn), record)
     }
 

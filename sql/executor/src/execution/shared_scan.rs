@@ -81,7 +81,7 @@ impl SharedScan {
             let is_over = self.pieces.lock().await.as_ref().is_none_or(VecDeque::is_empty);
             let join = |paused: usize| (paused + spare < self.readers).then_some(paused + 1);
             let order = Ordering::Relaxed;
-            if is_over || self.paused.fetch_update(order, order, join).is_err() {
+            if is_over || self.paused.try_update(order, order, join).is_err() {
                 return;
             }
             tokio::time::sleep(PAUSE).await;

@@ -23,7 +23,7 @@ pub(super) struct Table {
     is_left: bool,
     entries: Vec<Entry>,
     /// The first and the last entry with each key.
-    chains: HashMap<SmallVec<[u8; 24]>, (usize, usize)>,
+    chains: HashMap<SmallVec<u8, 24>, (usize, usize)>,
     key: Vec<u8>,
     /// The pair that the filter is tested on.
     pair: Row,
@@ -86,7 +86,7 @@ impl Table {
         for row in rows {
             let at = self.entries.len();
             if self.compute_key(&row, self.is_left, eval)? {
-                match self.chains.entry(SmallVec::from_slice(&self.key)) {
+                match self.chains.entry(SmallVec::from(&self.key[..])) {
                     hash::Entry::Occupied(mut chain) => {
                         self.entries[std::mem::replace(&mut chain.get_mut().1, at)].next = Some(at);
                     }

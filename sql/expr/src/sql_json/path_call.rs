@@ -139,9 +139,9 @@ fn may_use_session(function: PathFunction, path: &Expr, variables: &[Expr]) -> b
     match path.as_const() {
         Some(Datum::Null) => false,
         Some(Datum::Jsonpath(path)) if !prints_text => {
-            let pairs = variables.chunks_exact(2);
-            let named =
-                pairs.filter_map(|pair| Some((pair[0].as_const()?.as_str()?, pair[1].sql_type())));
+            let pairs = variables.as_chunks().0.iter();
+            let named = pairs
+                .filter_map(|[name, value]| Some((name.as_const()?.as_str()?, value.sql_type())));
             depends_on_zone(path, &Vec::from_iter(named))
         }
         Some(path) => {

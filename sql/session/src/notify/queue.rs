@@ -15,6 +15,7 @@
 
 use super::Message;
 use super::readers::Readers;
+use core_domain::record::with_postcard;
 use core_domain::{
     Key, KvError, KvReads, KvStore, KvTransaction, LockMode, LockedValue, ScanOptions, ScanPage,
     Span, StatementMode, Timestamp, TxnId, TxnOptions, Value, WaitPolicy,
@@ -54,7 +55,7 @@ pub(crate) struct Sender {
 
 impl Entry {
     fn encode(&self) -> Value {
-        postcard::to_extend(self, vec![FORMAT]).expect("plain data encodes into memory").into()
+        with_postcard(vec![FORMAT], self).into()
     }
 
     fn decode(stored: &[u8]) -> SqlResult<Self> {

@@ -110,17 +110,17 @@ pub(crate) struct BackOff {
 impl BackOff {
     pub fn allows_bet(&self) -> bool {
         let pay = |debt: u32| (debt > LOSS).then(|| debt - 1);
-        self.debt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, pay).is_err()
+        self.debt.try_update(Ordering::Relaxed, Ordering::Relaxed, pay).is_err()
     }
 
     pub fn note_win(&self) {
         let pay = |debt: u32| (debt > 0).then(|| debt.saturating_sub(WIN));
-        let _ = self.debt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, pay);
+        let _ = self.debt.try_update(Ordering::Relaxed, Ordering::Relaxed, pay);
     }
 
     pub fn note_loss(&self) {
         let charge = |debt: u32| Some((debt + LOSS).min(2 * LOSS));
-        let _ = self.debt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, charge);
+        let _ = self.debt.try_update(Ordering::Relaxed, Ordering::Relaxed, charge);
     }
 }
 

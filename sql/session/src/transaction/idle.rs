@@ -24,7 +24,7 @@ impl Session {
     pub async fn release_idle_snapshots(&self) -> Infallible {
         let Some(kv) = self.txn.kv.as_ref().filter(|_| !self.txn.keeps_a_snapshot(&self.core))
         else {
-            return std::future::pending().await;
+            std::future::pending::<Infallible>().await
         };
         let next_round = &self.txn.idle.next_round;
         loop {

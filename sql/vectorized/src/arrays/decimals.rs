@@ -68,7 +68,9 @@ pub fn array(numbers: impl Iterator<Item = (i64, u8)>, nulls: Option<NullBuffer>
     let views = Vec::from_iter(numbers.map(view));
     assert!(nulls.as_ref().is_none_or(|nulls| nulls.len() == views.len()));
     // SAFETY: every view holds its nine bytes in itself, padded with zeros, and there is a null bit for each.
-    Arc::new(unsafe { BinaryViewArray::new_unchecked(views.into(), Vec::<Buffer>::new(), nulls) })
+    Arc::new(unsafe {
+        BinaryViewArray::new_unchecked(views.into(), Arc::<[Buffer]>::default(), nulls)
+    })
 }
 
 #[inline]

@@ -55,13 +55,13 @@ impl S3 {
             // moto closes the connection after each request.
             for client in relay.incoming().map(Result::unwrap) {
                 if requests_left
-                    .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+                    .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
                     == Ok(1)
                 {
                     to_break.store(BROKEN_CONNECTIONS, Ordering::SeqCst);
                 }
                 if to_break
-                    .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
+                    .try_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1))
                     .is_err()
                     && let Ok(server) = TcpStream::connect(("127.0.0.1", port))
                 {

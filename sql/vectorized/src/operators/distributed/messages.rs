@@ -175,7 +175,7 @@ impl From<SentError> for SqlError {
 /// # Errors
 /// It has a part that is not portable.
 pub fn encode<T: Serialize>(message: &T) -> Result<Bytes, String> {
-    postcard::to_stdvec(&(FORMAT, message)).map(Bytes::from).map_err(|error| error.to_string())
+    postcard::to_vec(&(FORMAT, message)).map(Bytes::from).map_err(|error| error.to_string())
 }
 
 /// # Errors

@@ -371,7 +371,7 @@ fn from_coordinator(node: &Arc<Node>, routing: Routing, needed: &Needed) -> Opti
         Some((_, exprs)) => exprs.iter().any(|expr| expr.is_volatile()),
         None => matches!(node.op, Op::Lock(_) | Op::Sample { .. }),
     };
-    let is_portable = node.fields.iter().all(|field| postcard::to_stdvec(field).is_ok());
+    let is_portable = node.fields.iter().all(|field| postcard::to_vec(field).is_ok());
     let is_fit =
         is_portable && node.estimate.rows <= BROADCAST_ROWS_MAX && !has_node(node, has_effects);
     is_fit.then(|| Divided {

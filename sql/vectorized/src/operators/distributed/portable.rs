@@ -20,7 +20,7 @@ pub(super) fn detached(node: &Node, eval: &EvalContext<'_>) -> Option<Node> {
     for input in alone.parts_mut()?.0 {
         *input = placeholder(input, Vec::new());
     }
-    postcard::to_stdvec(&alone).is_ok().then_some(own)
+    postcard::to_vec(&alone).is_ok().then_some(own)
 }
 
 /// `inputs` are in the order of [`Node::inputs`].
@@ -70,7 +70,7 @@ impl SentPlan {
         with_stack(|| {
             let mut gather = layout.nodes[0].clone();
             rewrite(&mut gather, &leave_out)?;
-            let bytes = postcard::to_stdvec(&gather).map_err(|error| not_portable(&error))?;
+            let bytes = postcard::to_vec(&gather).map_err(|error| not_portable(&error))?;
             Ok(Self { bytes: bytes.into(), schema: schema_digest(layout) })
         })
     }
@@ -104,6 +104,6 @@ impl SentPlan {
     }
 }
 
-fn not_portable(error: &postcard::Error) -> SqlError {
+fn not_portable(error: &impl std::fmt::Display) -> SqlError {
     SqlError::internal(format!("a plan cannot be passed between nodes: {error}"))
 }
