@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 /// Each character maps to exactly one, as in `lower` under the default collation.
 fn folded(text: &str) -> impl Iterator<Item = char> {
-    text.chars().map(|c| c.to_lowercase().next().unwrap_or(c))
+    text.chars().map(crate::letters::lower)
 }
 
 /// The form that is hashed and indexed.

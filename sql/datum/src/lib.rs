@@ -62,6 +62,7 @@ mod jsonb_codec;
 mod jsonb_value;
 pub mod jsonpath;
 pub mod keywords;
+pub mod letters;
 mod lsn;
 pub mod ltree;
 pub mod macaddr;

@@ -6,6 +6,7 @@
 
 mod languages;
 
+use datum::letters;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -31,8 +32,7 @@ impl Ctype {
         if self == Self::Ascii || c.is_ascii() {
             return c.to_ascii_lowercase();
         }
-        // Only `İ` has more than one: `i` and a combining dot.
-        c.to_lowercase().next().unwrap_or(c)
+        letters::lower(c)
     }
 
     #[inline]
@@ -43,7 +43,7 @@ impl Ctype {
         if self == Self::Ascii || c.is_ascii() {
             return c.to_ascii_uppercase();
         }
-        let mut full = c.to_uppercase();
+        let mut full = letters::full_upper(c);
         let single = match u32::from(c) {
             _ if full.len() == 1 => full.next(),
             // Greek letters with an iota below, whose full upper case spells the iota out.
@@ -63,9 +63,9 @@ impl Ctype {
 
     pub fn to_lower(self, text: &str) -> String {
         match self {
-            Self::Turkic => text.replace('I', "ı").replace('İ', "i").to_lowercase(),
+            Self::Turkic => letters::to_lower(&text.replace('I', "ı").replace('İ', "i")),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_lowercase(),
-            Self::Icu | Self::Greek => text.to_lowercase(),
+            Self::Icu | Self::Greek => letters::to_lower(text),
             Self::Lithuanian => languages::lithuanian_lower(text),
             _ => text.chars().map(|c| self.lower(c)).collect(),
         }
@@ -73,9 +73,9 @@ impl Ctype {
 
     pub fn to_upper(self, text: &str) -> String {
         match self {
-            Self::Turkic => text.replace('i', "İ").to_uppercase(),
+            Self::Turkic => letters::to_upper(&text.replace('i', "İ")),
             _ if self == Self::Ascii || text.is_ascii() => text.to_ascii_uppercase(),
-            Self::Icu => text.to_uppercase(),
+            Self::Icu => letters::to_upper(text),
             Self::Greek => languages::greek_upper(text),
             Self::Lithuanian => languages::lithuanian_upper(text),
             _ => text.chars().map(|c| self.upper(c)).collect(),
@@ -87,7 +87,8 @@ impl Ctype {
         let mut in_word = false;
         let convert = |c: char| {
             let converted = if in_word { self.lower(c) } else { self.upper(c) };
-            in_word = c.is_alphanumeric() && (self != Self::Ascii || c.is_ascii());
+            in_word = (letters::is_alphabetic(c) || letters::is_numeric(c))
+                && (self != Self::Ascii || c.is_ascii());
             converted
         };
         text.chars().map(convert).collect()
@@ -97,7 +98,8 @@ impl Ctype {
 /// As the C library classifies characters: digits other than ASCII's count as letters.
 #[inline]
 pub fn is_letter(c: char) -> bool {
-    c.is_alphabetic() || (!c.is_ascii() && c.is_numeric() && regex_syntax::is_word_character(c))
+    letters::is_alphabetic(c)
+        || (!c.is_ascii() && letters::is_numeric(c) && regex_syntax::is_word_character(c))
 }
 
 #[inline]

@@ -2,6 +2,7 @@
 //!
 //! <https://www.unicode.org/Public/UCD/latest/ucd/SpecialCasing.txt>, <https://icu.unicode.org/design/case/greek-upper>
 
+use datum::letters::{self, full_upper, is_cased};
 use unicode_normalization::char::{canonical_combining_class, decompose_canonical};
 
 const DOT_ABOVE: char = '\u{307}';
@@ -34,12 +35,11 @@ impl Marks {
 
 /// Capitals have no accents. Where an accent has kept two vowels apart, a diaeresis now does: `άι` becomes `ΑΪ`.
 pub(super) fn greek_upper(text: &str) -> String {
-    let is_cased = |c: char| c.is_lowercase() || c.is_uppercase();
     let (mut out, mut rest) = (String::with_capacity(text.len()), text.chars().peekable());
     let (mut follows_letter, mut follows_accent) = (false, false);
     while let Some(c) = rest.next() {
         if !is_cased(c) || !matches!(c, '\u{370}'..='\u{3ff}' | '\u{1f00}'..='\u{1fff}') {
-            out.extend(c.to_uppercase());
+            out.extend(full_upper(c));
             (follows_letter, follows_accent) =
                 (is_cased(c) || follows_letter && canonical_combining_class(c) != 0, false);
             continue;
@@ -52,7 +52,7 @@ pub(super) fn greek_upper(text: &str) -> String {
         });
         let has_own_accent = marks.accent;
         while rest.next_if(|mark| marks.add(*mark)).is_some() {}
-        let letter = letter.to_uppercase().next().unwrap_or(letter);
+        let letter = full_upper(letter).next().unwrap_or(letter);
         let is_word = !follows_letter && !rest.peek().copied().is_some_and(is_cased);
         match letter {
             // The word "or" keeps its accent.
@@ -86,7 +86,7 @@ pub(super) fn lithuanian_lower(text: &str) -> String {
             _ => dotted.push(c),
         }
     }
-    dotted.to_lowercase()
+    letters::to_lower(&dotted)
 }
 
 /// The reverse: the dot goes.
@@ -98,5 +98,5 @@ pub(super) fn lithuanian_upper(text: &str) -> String {
             || may_have_dot && !matches!(canonical_combining_class(*c), 0 | ABOVE);
         !is_dropped
     };
-    text.chars().filter(stays).flat_map(char::to_uppercase).collect()
+    text.chars().filter(stays).flat_map(full_upper).collect()
 }

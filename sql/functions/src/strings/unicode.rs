@@ -1,7 +1,7 @@
 //! Unicode: normalization, case folding, and which characters are assigned.
 
 use crate::args::text;
-use datum::Datum;
+use datum::{Datum, letters};
 use expr::limits::check_bytes;
 use expr::registry::Registry;
 use expr::work::STEP;
@@ -47,8 +47,8 @@ fn push_folded(c: char, out: &mut String) {
     match c {
         'ı' => out.push(c),
         // Cherokee folds to upper case.
-        '\u{13f8}'..='\u{13fd}' | '\u{ab70}'..='\u{abbf}' => out.extend(c.to_uppercase()),
-        _ => out.extend(c.to_uppercase().flat_map(char::to_lowercase)),
+        '\u{13f8}'..='\u{13fd}' | '\u{ab70}'..='\u{abbf}' => out.extend(letters::full_upper(c)),
+        _ => out.extend(letters::full_upper(c).map(letters::lower)),
     }
 }
 
