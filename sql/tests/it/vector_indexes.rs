@@ -209,7 +209,7 @@ async fn a_search_that_gives_up_its_order_is_exact() {
     run(&mut c, "alter system set query_memory = '16MB'").await;
     run(&mut c, "begin; insert into t select n, array[n, 0], n from generate_series(601, 30000) n")
         .await;
-    assert_exact(&mut c, "select id from t where id % 300 = 0 and id not between 9000 and 29500 order by v <-> '[30000,0]' limit 5").await;
+    assert_exact(&mut c, "select id from t where id % 300 = 0 and id + 0 not between 9000 and 29500 order by v <-> '[30000,0]' limit 5").await;
     run(&mut c, "rollback; drop index near; create index on t using ivfflat (v) with (lists = 1)")
         .await;
     assert!(assert_exact(&mut c, NEAREST).await.contains("keys=600"));
