@@ -302,8 +302,15 @@ impl Parser<'_> {
                 "except",
                 "order",
                 "limit",
+                "offset",
+                "fetch",
+                "for",
                 "group",
                 "having",
+                "window",
+                "on",
+                "returning",
+                "with",
             ])
     }
 
@@ -572,6 +579,9 @@ impl Parser<'_> {
     }
 
     fn from_call(&mut self) -> Result<Expr> {
+        if self.peek_at(1) == &Tok::LParen {
+            self.refuse(&["cast"], "CAST as an item of FROM")?;
+        }
         match self.special_syntax()? {
             Some(call) => Ok(call),
             None => self.call(),
