@@ -151,7 +151,8 @@ impl ClosedTimestamps {
             let promised = evaluator.promised(replica.range()).physical_ms();
             promised.saturating_sub(at.physical_ms()) > LEFT_BEHIND.as_millis() as u64
         };
-        let is_left_behind = staleness > LEFT_BEHIND && has_more();
+        // A closed timestamp also jumps when a long commit ends. That alone is no lag.
+        let is_left_behind = staleness > LEFT_BEHIND && has_more() && !evaluator.keeps_up(replica);
         if at > evaluator.closed_before_start() && !is_left_behind {
             return false;
         }

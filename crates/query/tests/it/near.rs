@@ -285,17 +285,25 @@ async fn an_outdated_replica_serves_an_eventual_read_if_the_leaders_fail() {
     close_by_hand(&cluster, 3).await;
     assert_eq!(look(&follower, "a", eventual).await.unwrap().1.served, ConsistencyLevel::Eventual);
 
-    // The follower learns of a much later closed timestamp, at an entry that it lacks.
+    // The follower learns of a much later closed timestamp, at the one entry that it lacks.
     tokio::time::sleep(Duration::from_secs(7)).await;
     let group: Arc<dyn Group> = cluster.nodes[&1].store.group(DATA_RANGE).unwrap();
     let now = cluster.kv(1).now().await.unwrap();
     let closing = cluster.nodes[&1].evaluator.close(&group, now).await.unwrap().unwrap();
-    cluster.nodes[&3].evaluator.note_closing(Closing {
-        index: core_domain::LogSequenceNumber(closing.index.0 + 1000),
-        ..closing
-    });
+    let lacking = |entries| {
+        cluster.nodes[&3].evaluator.note_closing(Closing {
+            index: core_domain::LogSequenceNumber(closing.index.0 + entries),
+            at: Timestamp(closing.at.0 + entries),
+            ..closing
+        })
+    };
+    lacking(1);
     // A bound on staleness makes the node ask the oracle, and so learn that it is in reach.
     let bounded = ReadWish { staleness_max: Some(INTERVAL), ..eventual };
+    look(&follower, "a", bounded).await.unwrap();
+    assert_eq!(look(&follower, "a", eventual).await.unwrap().1.served, ConsistencyLevel::Eventual);
+
+    lacking(1000);
     look(&follower, "a", bounded).await.unwrap();
     assert_eq!(look(&follower, "a", eventual).await.unwrap().1.served, ConsistencyLevel::Strong);
 

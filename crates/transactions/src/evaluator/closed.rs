@@ -61,6 +61,12 @@ impl Evaluator {
         self.node.gates.get(range).closed.lock().promised()
     }
 
+    /// Whether the local replica lacks only the entries that are normally on their way to it.
+    pub fn keeps_up(&self, group: &dyn Group) -> bool {
+        let applied = group.applied_index();
+        self.node.gates.get(group.range()).closed.lock().keeps_up(applied)
+    }
+
     /// Syncs the closed timestamps of `groups`, all local replicas, for the next start. Blocks.
     ///
     /// # Errors

@@ -16,6 +16,9 @@ pub struct Closing {
 
 /// Closings that wait for their entries at once: a replica that lags more learns later ones instead.
 const PENDING_MAX: usize = 64;
+/// A replica that keeps up lacks no more entries than this, and waits for those of no more closings.
+const ENTRIES_IN_FLIGHT: u64 = 64;
+const CLOSINGS_IN_FLIGHT: usize = 4;
 
 /// What this replica serves, and will when it has applied more.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +49,12 @@ impl Closed {
     /// What will be served without another word of the leader.
     pub fn promised(&self) -> Timestamp {
         self.pending.back().map_or(self.upto, |last| last.at.max(self.upto))
+    }
+
+    /// Whether a replica at `applied` lacks only the entries that are normally on their way to it.
+    pub fn keeps_up(&self, applied: LogSequenceNumber) -> bool {
+        let lacking = self.pending.back().map_or(0, |last| last.index.0.saturating_sub(applied.0));
+        lacking <= ENTRIES_IN_FLIGHT && self.pending.len() <= CLOSINGS_IN_FLIGHT
     }
 
     /// It was closed at rest.
@@ -107,6 +116,16 @@ mod tests {
         assert_eq!(closed.upto(LogSequenceNumber(11)), Timestamp(200));
         assert_eq!(closed.upto(LogSequenceNumber(11)), Timestamp(200));
         assert_eq!(closed.upto(LogSequenceNumber(12)), Timestamp(300));
+    }
+
+    #[test]
+    fn a_replica_that_lacks_one_entry_for_long_does_not_keep_up() {
+        let mut closed = Closed::default();
+        for at in 1..=CLOSINGS_IN_FLIGHT as u64 + 1 {
+            assert!(closed.keeps_up(LogSequenceNumber(4)));
+            closed.note(closing(1, 5, at));
+        }
+        assert!(!closed.keeps_up(LogSequenceNumber(4)));
     }
 
     #[test]
