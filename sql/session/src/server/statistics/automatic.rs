@@ -26,8 +26,10 @@ const URGENT_SHARE: u32 = 4;
 const ROUTINE_SHARE: u32 = 50;
 const URGENT_BURST: Duration = Duration::from_secs(5);
 const ROUTINE_BURST: Duration = Duration::from_millis(100);
-/// A read or write that takes longer has mostly waited, as for an election. It is charged this much.
-const REQUEST_CHARGE_MAX: Duration = Duration::from_millis(100);
+/// A write that takes longer has mostly waited, as for an election. It is charged this much.
+const WRITE_CHARGE_MAX: Duration = Duration::from_millis(100);
+/// One read can step over millions of deleted rows. One that takes longer than this was more likely frozen.
+const READ_CHARGE_MAX: Duration = Duration::from_secs(10);
 const PAGE_BYTES: usize = 256 << 10;
 /// A task that is woken waits this long, so that it wakes once for many commits.
 const WAKE_DELAY: Duration = Duration::from_millis(500);
@@ -98,23 +100,21 @@ impl StatisticsService {
         throttle.wait(tracker).await;
         let table = self.table(id).filter(|_| !self.cache.is_being_analyzed(id));
         let Some(table) = table else { return Ok(false) };
-        let began = Instant::now();
         let mut sample = Sample::new(table.clone(), self.kv.now().await?);
         let all = RowKeys::new(&table).span();
         let last = ScanOptions { reverse: true, rows_max: 1, ..ScanOptions::default() };
-        let last = self.read_page(&all, last).await?.rows.keys().next().map(Key::from);
-        throttle.charge_request(began);
+        let last = self.read_page(&all, last, throttle).await?.rows.keys().next().map(Key::from);
         if last.is_none() && self.cache.committed(id).is_none() {
             // A new table is about to be filled: plans made for zero rows would be worse than the default.
             return Ok(true);
         }
         let mut rest = last.map(|key| Span::new(all.start, key.next()));
         while let Some(span) = rest {
-            let began = Instant::now();
             let options = ScanOptions { bytes_max: PAGE_BYTES, ..ScanOptions::default() };
-            let page = self.read_page(&span, options).await?;
+            let page = self.read_page(&span, options, throttle).await?;
+            let began = Instant::now();
             rest = sample.offer_page(page, span)?;
-            throttle.charge_request(began);
+            throttle.charge(began.elapsed(), Instant::now());
             throttle.wait(tracker).await;
             let is_overtaken = self.cache.is_being_analyzed(id)
                 || self
@@ -135,14 +135,22 @@ impl StatisticsService {
         throttle.charge(began.elapsed(), Instant::now());
         let began = Instant::now();
         self.save(Arc::new(analysis)).await?;
-        throttle.charge_request(began);
+        throttle.charge(began.elapsed().min(WRITE_CHARGE_MAX), Instant::now());
         Ok(true)
     }
 
-    async fn read_page(&self, span: &Span, options: ScanOptions) -> SqlResult<SpansPage> {
+    async fn read_page(
+        &self,
+        span: &Span,
+        options: ScanOptions,
+        throttle: &mut Throttle,
+    ) -> SqlResult<SpansPage> {
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
+        let began = Instant::now();
         txn.begin_statement(StatementMode::Strong).await?;
-        Ok(txn.scan_spans(std::slice::from_ref(span), options, None).await?)
+        let page = txn.scan_spans(std::slice::from_ref(span), options, None).await?;
+        throttle.charge_read(began.elapsed(), txn.statement().guarantee.waited, Instant::now());
+        Ok(page)
     }
 }
 
@@ -163,8 +171,9 @@ impl Throttle {
         self.full_at = self.full_at.max(now) + work * self.share;
     }
 
-    fn charge_request(&mut self, began: Instant) {
-        self.charge(began.elapsed().min(REQUEST_CHARGE_MAX), Instant::now());
+    /// `waited` is the part of `took` that passed without a leader.
+    fn charge_read(&mut self, took: Duration, waited: Duration, now: Instant) {
+        self.charge(took.saturating_sub(waited).min(READ_CHARGE_MAX), now);
     }
 
     /// When work may go on.
@@ -182,6 +191,14 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_read_is_charged_except_for_its_wait() {
+        let (now, seconds) = (Instant::now(), Duration::from_secs);
+        let mut throttle = Throttle::new(Duration::ZERO, 50, now);
+        throttle.charge_read(seconds(5), seconds(2), now);
+        assert_eq!(throttle.resumes_at(now), now + seconds(150));
+    }
 
     #[test]
     fn endless_work_gets_the_burst_at_once_and_then_its_share() {
