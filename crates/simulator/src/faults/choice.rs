@@ -140,6 +140,14 @@ pub fn choose(
         let (lasts_ms, fault) = (dice.scaled(20..=3000), Fault::Operator(Intervention::Upgrade));
         faults.push(TimedFault { at_ms, cue: None, lasts_ms, fault });
     }
+    // A lone node commits without its log, and has to stop that when others join.
+    if cluster.nodes == 1 && !wishes.is_calm && dice.chance(50) {
+        for _ in 0..2 {
+            let (at_ms, fault) =
+                (dice.within(0..=duration_ms / 2), Fault::Operator(Intervention::AddNode));
+            faults.push(TimedFault { at_ms, cue: None, lasts_ms: 0, fault });
+        }
+    }
     faults
 }
 
