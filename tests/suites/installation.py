@@ -42,10 +42,8 @@ class Installation:
             options = ["--yes", "--quiet", f"--prefix={self.prefix}/conda", "--override-channels", "--channel=conda-forge"]
             subprocess.check_call(["micromamba", "create", *options, *self.conda])
         if self.npm:
-            own = self.prefix / "conda/bin"
-            npm = [own / "node", own / "npm"] if (own / "npm").exists() else ["npm"]
             options = ["--loglevel=error", "--ignore-scripts", "--no-audit", "--no-fund", f"--prefix={self.prefix}"]
-            subprocess.check_call([*npm, "install", *options, *self.npm])
+            subprocess.check_call(["npm", "install", *options, *self.npm])
         record.write_text(wanted)
 
     def uv(self) -> Path:

@@ -5,7 +5,6 @@ from typing import Any
 from program import expect, node, sql, url
 
 NPM = ["better-auth@1.7.30", "pg@8.23.1"]
-CONDA = ["nodejs=24"]
 ENVIRONMENT = {"BETTER_AUTH_TELEMETRY": "0", "BETTER_AUTH_SECRET": "a secret that is only for this test, and long enough"}
 
 MIGRATE = """

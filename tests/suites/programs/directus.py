@@ -9,7 +9,6 @@ from urllib.parse import quote
 from program import PREFIX, expect, http, run, start, url
 
 NPM = ["directus@12.4.0", "isolated-vm@7.0.2"]
-CONDA = ["nodejs=24"]
 ENVIRONMENT = {
     "DB_CLIENT": "pg",
     "HOST": "127.0.0.1",

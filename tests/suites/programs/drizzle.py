@@ -7,7 +7,6 @@ from typing import Any
 from program import PREFIX, expect, node, run, sql, url
 
 NPM = ["drizzle-kit@0.31.11", "drizzle-orm@0.45.4", "pg@8.23.1"]
-CONDA = ["nodejs=24"]
 
 SCHEMA = """
 const { relations, sql } = require("drizzle-orm"), pg = require("drizzle-orm/pg-core");

@@ -5,7 +5,6 @@ from typing import Any
 from program import expect, node, run, sql, url
 
 NPM = ["graphile-worker@0.18.0"]
-CONDA = ["nodejs=24"]
 
 
 def script(body: str) -> Any:

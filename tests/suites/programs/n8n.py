@@ -22,7 +22,6 @@ from program import (
 )
 
 NPM = ["n8n@2.41.1"]
-CONDA = ["nodejs=24"]
 ENVIRONMENT = {
     "DB_TYPE": "postgresdb",
     "N8N_DIAGNOSTICS_ENABLED": "false",

@@ -5,7 +5,6 @@ from typing import Any
 from program import eventually, expect, http, sql, start, url
 
 NPM = ["postgraphile@5.1.5"]
-CONDA = ["nodejs=24"]
 
 SCHEMA = """
     CREATE SCHEMA forum;
