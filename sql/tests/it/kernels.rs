@@ -119,5 +119,5 @@ async fn aggregates_and_keys_give_the_same_values() {
         }
     }
     assert_eq!(same_answer(&mut c, "select sum(1e308 + f) from plain").await, "ERROR 22003");
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 }

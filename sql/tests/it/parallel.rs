@@ -41,7 +41,7 @@ async fn parallel_plans_answer_as_serial_ones() {
         let plan = c.run(&format!("explain (analyze, costs off, timing off) {sql}")).await;
         assert!(plan.contains("loops=2)"), "{plan}");
     }
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

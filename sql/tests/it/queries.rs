@@ -40,7 +40,7 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
     ] {
         let got = c.run(sql).await;
         assert!(got.starts_with("ERROR 53200: out of memory"), "{what}: {got:.200}");
-        assert_eq!(db.server.query_bytes(), 0, "{what}");
+        db.expect_no_query_memory(what).await;
     }
     // The session and the pool are as before, in a block as well.
     c.expect(&[
@@ -50,7 +50,7 @@ async fn what_does_not_fit_into_memory_is_refused_and_given_back() {
     .await;
     let got = c.run("select generate_series(1, 200000), generate_series(1, 2)").await;
     assert!(got.starts_with("ERROR 53200"), "{got:.200}");
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
     c.expect(&[("rollback", "ROLLBACK")]).await;
 }
 
@@ -88,7 +88,7 @@ async fn a_cancelled_query_gives_its_memory_back() {
     db.server.cancel(pid, secret).await;
     let (mut c, got) = running.await.unwrap();
     assert_eq!(got, "ERROR 57014: canceling statement due to user request");
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
     c.expect(&[("select 1", "1\nSELECT 1")]).await;
 }
 

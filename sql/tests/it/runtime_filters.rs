@@ -45,7 +45,7 @@ async fn a_join_drops_the_rows_without_a_partner_in_the_scan() {
         let dropped = dropped(&mut c, sql).await;
         assert!(dropped > 700, "{sql}: {dropped}");
     }
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

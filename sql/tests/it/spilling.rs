@@ -43,7 +43,7 @@ async fn every_kind_of_aggregate_survives_spilling_in_the_order_of_its_rows() {
     let directory = tempfile::tempdir().unwrap();
     let (db, mut c) = connect(directory.path(), 1 << 30).await;
     c.expect(&[(EVERY_KIND, "60000|60000\nSELECT 1")]).await;
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
     for inner in std::fs::read_dir(directory.path()).unwrap() {
         let left = std::fs::read_dir(inner.unwrap().path()).unwrap().count();
         assert_eq!(left, 0, "spill files are removed");
@@ -75,7 +75,7 @@ async fn what_aggregates_and_expressions_compute_counts_against_the_budget() {
     ] {
         let refused = c.run(&sql).await;
         assert!(refused.starts_with("ERROR 53200"), "{sql}: {refused:.200}");
-        assert_eq!(db.server.query_bytes(), 0, "{sql}");
+        db.expect_no_query_memory(&sql).await;
     }
 }
 
@@ -99,7 +99,7 @@ async fn a_sort_that_outgrows_its_estimate_spills_and_leaves_memory_to_its_input
             select (select repeat('x', 2000) || (g % 1000)) || g as pad from generate_series(1, abs(40000)) g
             order by 1 desc offset 39999) s";
     c.expect(&[(sorted, "2005\nSELECT 1")]).await;
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
     c.run("set executor = 'row'").await;
     let refused = c.run(sorted).await;
     assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
@@ -138,14 +138,14 @@ async fn a_hash_join_of_any_kind_spills() {
         (by_computed_keys, "29999\nSELECT 1"),
     ])
     .await;
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 
     // Splitting does not help rows of one key.
     let skewed =
         "select count(a.pad), count(b.pad) from a full join b on a.k / 100000 = b.k / 100000 + 1";
     let refused = c.run(skewed).await;
     assert!(refused.starts_with("ERROR 53200"), "{refused:.200}");
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

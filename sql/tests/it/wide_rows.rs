@@ -39,7 +39,7 @@ async fn assert_order(
     let got = c.run(&format!("select left(s, 3)::int from ({query} offset 0) q (s)")).await;
     let got: Vec<&str> = got.lines().filter(|line| !line.starts_with("SELECT")).collect();
     assert_eq!(got, Vec::from_iter(ranks.map(|rank| rank.to_string())), "{query}");
-    assert_eq!(db.server.query_bytes(), 0, "{query}");
+    db.expect_no_query_memory(query).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

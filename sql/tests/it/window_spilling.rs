@@ -126,7 +126,7 @@ async fn a_partition_may_be_many_times_the_budget() {
         where total = 50005000 and quarter = (g + 2499) / 2500 and lowest = g
             and later = repeat('x', 1000) || (g + 1)";
     c.expect(&[(sql, "9999\nSELECT 1")]).await;
-    assert_eq!(db.server.query_bytes(), 0);
+    db.expect_no_query_memory("the last statement").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -152,6 +152,6 @@ async fn the_state_of_a_window_aggregate_must_fit_in_memory() {
         );
         let refused = c.run(&sql).await;
         assert!(refused.starts_with("ERROR 53200"), "{frame}: {refused:.200}");
-        assert_eq!(db.server.query_bytes(), 0);
+        db.expect_no_query_memory("the last statement").await;
     }
 }

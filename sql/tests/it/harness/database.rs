@@ -180,6 +180,12 @@ impl Database {
         cache.get(&storage::keyspace::encode_key(key.as_ref())).is_some()
     }
 
+    /// A parallel plan that ends early aborts its tasks, and each returns its memory when the runtime drops it.
+    pub async fn expect_no_query_memory(&self, statement: &str) {
+        let what = format!("the memory of {statement} is returned");
+        until(&what, async || self.server.query_bytes() == 0).await;
+    }
+
     /// Runs garbage collection until all dropped tables and indexes are erased. The node must be alone in its cluster.
     pub async fn erase_dropped(&self) {
         let gc = &self.kv.placement().gc;
