@@ -128,7 +128,7 @@ fn check_exclusion(operator: &str, method: &str, terms: TermClass, ty: &SqlType)
 
 pub fn check_indexable(ty: &ColumnType) -> Result<()> {
     let base = ty.ty.element_type().unwrap_or_else(|| ty.ty.clone());
-    if !base.has_equality() || base == SqlType::Xid {
+    if !base.has_equality() || matches!(base, SqlType::Xid | SqlType::Aclitem) {
         let what = format!(
             "data type {} has no default operator class for access method \"btree\"",
             ty.ty.name()

@@ -174,9 +174,7 @@ fn is_absent_relation(name: &str) -> bool {
 /// The row types of system tables are absent too.
 fn is_absent_type(name: &str) -> bool {
     let element = name.strip_prefix('_').unwrap_or(name);
-    // `pg_type` lists `aclitem`, but values of it are text.
-    element == "aclitem"
-        || element != "xid8" && absent::contains(Kind::Type, element)
+    element != "xid8" && absent::contains(Kind::Type, element)
         || is_absent_relation(element)
         || virtual_tables::lookup("pg_catalog", element).is_some()
 }

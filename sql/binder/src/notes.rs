@@ -50,6 +50,8 @@ pub(crate) struct Notes {
     pub literal_types: HashMap<u32, ColumnType>,
     /// The number of the first parameter or variable that is read.
     pub first_parameter: Option<usize>,
+    /// Whether the printer has met a constant of type `aclitem`.
+    pub has_acl_constant: std::cell::Cell<bool>,
 }
 
 pub(crate) enum StarPart {

@@ -249,6 +249,10 @@ fn read(ty: &SqlType, r: &mut Reader<'_>) -> Result<Datum> {
         | SqlType::Refcursor => Datum::text(r.text()?),
         SqlType::Name => Datum::text(crate::text::cut_name(r.text()?)),
         SqlType::Void => Datum::void(),
+        SqlType::Aclitem => {
+            let message = "no binary input function available for type aclitem";
+            return Err(SqlError::new(sqlstate::UNDEFINED_FUNCTION, message));
+        }
         SqlType::Tid if !crate::text::tid::is_valid(r.rest) => return Err(bad_format()),
         SqlType::Tid => crate::tid::short::imported(std::mem::take(&mut r.rest), None),
         SqlType::Bytea => Datum::bytea(std::mem::take(&mut r.rest)),

@@ -208,6 +208,7 @@ pub fn read_datum(ty: &SqlType, input: &[u8]) -> Result<Datum> {
         | SqlType::Unknown
         | SqlType::Refcursor
         | SqlType::Cstring
+        | SqlType::Aclitem
         | SqlType::Xml
         | SqlType::Lquery
         | SqlType::Ltxtquery

@@ -18,7 +18,7 @@
 //! collation, compare, typmod     order, equality and type modifiers
 //! value                          Datum, and the values that hold others: arrays, records, ranges
 //! external                       a value that is stored outside its row
-//! datetime, bit_string           operations whose messages name a type
+//! datetime, bit_string, aclitem  operations whose messages name a type
 //! types                          SqlType and ColumnType, including the types that the catalog defines
 //! numeric, jsonb, figure, ...    one representation each; they know neither Datum nor SqlType
 //! reader, varint, calendar, ...  building blocks for those
@@ -27,12 +27,13 @@
 //! What datum does not know: tables, names of relations (a `regclass` is its oid here), SQL syntax (but for
 //! `keywords`: which words need quotes), functions by name, sessions, clocks. All time-dependent input (`'now'`) reads `TypeContext::now`.
 //!
-//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Refcursor`, `Xml`, `Lquery`, `Ltxtquery`, `QueryInt`, `Unknown` all carry `Datum::Text`;
+//! Conventions: `Text`, `Varchar`, `Bpchar`, `Name`, `Refcursor`, `Aclitem`, `Xml`, `Lquery`, `Ltxtquery`, `QueryInt`, `Unknown` all carry `Datum::Text`;
 //! `Cube` and `Earth` carry `Datum::Cube`; `Oid`, `Xid` and `Reg*` carry
 //! `Datum::Oid`; `Int2Vector` and `OidVector` carry `Datum::Array`; `Inet` and `Cidr` carry `Datum::Inet`; `Bit` and
 //! `Varbit` carry `Datum::Bits`. Dates are days and timestamps microseconds since
 //! 1970-01-01; `i32`/`i64` `MIN`/`MAX` are -infinity/infinity. Every message and SQLSTATE is PostgreSQL 15's.
 
+pub mod aclitem;
 pub mod binary;
 mod bit_string;
 pub mod blanks;

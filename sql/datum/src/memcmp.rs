@@ -433,6 +433,7 @@ fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {
         SqlType::PgLsn => crate::Lsn(u64::from_be_bytes(r.array()?)).into(),
         SqlType::Ltree => Datum::Ltree(ltree::from_sort_key(&r.bytes()?)?.into()),
         SqlType::Xml | SqlType::Lquery | SqlType::Ltxtquery | SqlType::QueryInt => r.text()?,
+        SqlType::Aclitem => r.text()?,
         SqlType::Jsonb => Datum::Jsonb(jsonb::decode(r)?.into()),
         SqlType::Interval => {
             Datum::Interval(interval_of_span(i128::from_be_bytes(r.array()?) ^ i128::MIN)?)

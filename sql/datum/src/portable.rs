@@ -1,7 +1,7 @@
 //! Types and values in the plans that nodes send each other. Nothing is stored in this form.
 //!
-//! Serializing fails for what only the session's own catalog can interpret: the `reg*` types, and composite types, whose definitions
-//! lose the identity of their fields on the way.
+//! Serializing fails for what only the session's own catalog can interpret: the `reg*` types, `aclitem`, and composite types, whose
+//! definitions lose the identity of their fields on the way.
 
 use crate::{Datum, SqlType, codec};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
@@ -14,6 +14,7 @@ impl Serialize for SqlType {
         // Some array types have no OID.
         let is_known = codec::read_type(&mut bytes.as_slice()).as_ref() == Some(self);
         if element.is_reg() && !element.names_search_object()
+            || *element == SqlType::Aclitem
             || element.composite().is_some()
             || !is_known
         {

@@ -15,12 +15,14 @@ pub type NameLookup<'a> = &'a dyn Fn(&SqlType, u32) -> Option<String>;
 
 impl SqlType {
     /// Whether [`is_reg`](Self::is_reg) holds for this type, or for an element or a declared field at any depth.
+    /// An `aclitem` counts too, because its input looks up roles.
     pub fn contains_reg(&self) -> bool {
         match self {
             Self::Array(element) => element.contains_reg(),
             Self::Defined(defined) => defined
                 .composite()
                 .is_some_and(|own| own.fields.iter().any(|field| field.ty.contains_reg())),
+            Self::Aclitem => true,
             _ => self.is_reg(),
         }
     }

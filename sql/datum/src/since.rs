@@ -24,7 +24,7 @@ impl SqlType {
         use SqlType as T;
         match self {
             T::Array(element) => element.since(),
-            T::Cstring => Since(9),
+            T::Cstring | T::Aclitem => Since(9),
             T::Range(RangeType::Defined(_)) | T::Multirange(_) | T::Figure(_) => Since(8),
             T::Macaddr8 | T::Xml | T::PgLsn | T::Regoper | T::Regoperator | T::Tid => Since(8),
             T::Ltree | T::Lquery | T::Ltxtquery | T::QueryInt => Since(8),

@@ -76,6 +76,7 @@ fn parse_plain(ty: &SqlType, input: &str, ctx: &TypeContext) -> Result<Datum> {
         | SqlType::Cstring
         | SqlType::Unknown => Datum::text(input),
         SqlType::Void => Datum::void(),
+        SqlType::Aclitem => crate::aclitem::Item::parse(input, || None)?.to_string().into(),
         SqlType::Name => Datum::text(cut_name(input)),
         SqlType::Char => one_byte(input),
         SqlType::Tid => tid::parse(input, ctx)?,

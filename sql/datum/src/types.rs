@@ -75,6 +75,8 @@ pub enum SqlType {
     Refcursor,
     /// What input functions take and output functions return. It is never stored.
     Cstring,
+    /// An entry of an access list. See [`crate::aclitem`].
+    Aclitem,
     Oid,
     Regclass,
     Regtype,
@@ -154,7 +156,7 @@ impl Category {
 
 impl SqlType {
     /// Every built-in type that is not an array.
-    pub const SCALARS: [SqlType; 84] = [
+    pub const SCALARS: [SqlType; 85] = [
         SqlType::Bool,
         SqlType::Int2,
         SqlType::Int4,
@@ -239,6 +241,7 @@ impl SqlType {
         SqlType::Vector(VectorType::Half),
         SqlType::Vector(VectorType::Sparse),
         SqlType::Cstring,
+        SqlType::Aclitem,
     ];
 
     pub fn array_of(element: SqlType) -> SqlType {
@@ -394,6 +397,7 @@ impl SqlType {
             SqlType::Regprocedure => (2202, 2207),
             SqlType::Refcursor => (1790, 2201),
             SqlType::Cstring => (2275, 1263),
+            SqlType::Aclitem => (1033, 1034),
             SqlType::Tsvector => (3614, 3643),
             SqlType::Tsquery => (3615, 3645),
             SqlType::Regconfig => (3734, 3735),
@@ -529,6 +533,7 @@ impl SqlType {
             SqlType::Citext => "citext",
             SqlType::Refcursor => "refcursor",
             SqlType::Cstring => "cstring",
+            SqlType::Aclitem => "aclitem",
             SqlType::Tsvector => "tsvector",
             SqlType::Tsquery => "tsquery",
             SqlType::Regconfig => "regconfig",
@@ -593,7 +598,7 @@ impl SqlType {
             SqlType::Money | SqlType::Macaddr8 | SqlType::PgLsn => 8,
             SqlType::Figure(figure) => figure.typlen(),
             SqlType::Timetz => 12,
-            SqlType::Interval | SqlType::Uuid => 16,
+            SqlType::Interval | SqlType::Uuid | SqlType::Aclitem => 16,
             SqlType::Name => 64,
             SqlType::Unknown | SqlType::Cstring => -2,
             other if other.is_oid_like() || other.is_enum() => 4,
@@ -659,6 +664,7 @@ impl SqlType {
             | SqlType::Tsvector
             | SqlType::Tsquery
             | SqlType::Refcursor
+            | SqlType::Aclitem
             | SqlType::Xid => Category::UserDefined,
             SqlType::Int2Vector | SqlType::OidVector | SqlType::Array(_) => Category::Array,
             SqlType::Void | SqlType::Record | SqlType::Cstring => Category::Pseudo,

@@ -1,5 +1,6 @@
 //! Which casts exist (`pg_cast`, and the I/O conversions that stand in for missing ones), and what they do.
 
+pub mod aclitem;
 pub mod geometry;
 pub mod hstore;
 mod records;
@@ -94,6 +95,8 @@ pub fn declared(from: &SqlType, to: &SqlType) -> Option<CoercionContext> {
         (Array(element), OidVector) => allowed(element, &Oid).and(Some(Explicit)),
         (Array(element), Int2Vector) => allowed(element, &Int2).and(Some(Explicit)),
         (Record, other) | (other, Record) if other.is_record() => Some(Implicit),
+        // The catalogs' access lists are arrays of text.
+        (Array(from), Array(to)) if **from == Text && **to == Aclitem => Some(Implicit),
         (Array(from), Array(to)) => allowed(from, to),
         _ => None,
     }
@@ -302,6 +305,9 @@ pub fn write_output(
 
 fn parse_reg(ty: &SqlType, text: &str, ctx: &EvalContext<'_>) -> EvalResult {
     metering::reserve(2 * ALLOWANCE * text.len());
+    if *ty == SqlType::Aclitem {
+        return aclitem::parse(text, ctx);
+    }
     let name = text.trim_blanks();
     if name == "-" && !ty.names_operator() {
         return Ok(Datum::Oid(0));

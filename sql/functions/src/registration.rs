@@ -39,6 +39,7 @@ pub(crate) fn registry() -> Registry {
     aggregates::steps::register(r);
     assignment::register_points(r);
     operators::compare::register_transaction_ids(r);
+    system::privileges::register_aclitem(r);
     markings::apply(r.definitions_mut());
     pins::apply(r.definitions_mut());
     registry

@@ -209,20 +209,20 @@ async fn a_domain_outside_the_search_path_does_not_capture_the_function_of_a_che
 async fn only_a_trusted_owner_stands_in_for_an_absent_built_in() {
     let c = &mut superuser().await;
     as_other(c, &function("pg_ls_waldir()")).await;
-    as_other(c, "create domain aclitem text; create domain pg_class text").await;
+    as_other(c, "create domain regcollation text; create domain pg_class text").await;
     as_other(c, "create view pg_hba_file_rules as select 'theirs'").await;
     as_other(c, &function("xpath()")).await;
     assert_value(c, "select xpath()", "theirs").await;
     let uses = [
         "table pg_hba_file_rules",
         "select pg_ls_waldir()",
-        "select 'theirs'::aclitem",
+        "select 'theirs'::regcollation",
         "select 'theirs'::pg_class",
     ];
     for sql in uses {
         assert_error(c, sql, "42725").await;
     }
-    assert_value(c, "select public.pg_ls_waldir()::public.aclitem", "theirs").await;
+    assert_value(c, "select public.pg_ls_waldir()::public.regcollation", "theirs").await;
     succeed(c, "alter role other set trusted_owner = on").await;
     for sql in uses {
         assert_value(c, sql, "theirs").await;

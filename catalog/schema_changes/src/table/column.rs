@@ -200,6 +200,7 @@ pub fn set_type(
     let edited = change.edit_table(table)?;
     let found = find(&edited, column)?;
     let (id, old) = (found.id, found.ty.clone());
+    datum::aclitem::check_column_type(&ty.ty)?;
     if found.is_virtual() {
         super::check_virtual_type(column, &ty)?;
     }

@@ -176,6 +176,7 @@ fn append_column(change: &mut CatalogChange, table: Oid, new: NewColumn) -> Resu
         let what = format!("column \"{}\" has pseudo-type {}", new.name, new.ty.ty.name());
         return Err(SqlError::new("42P16", what));
     }
+    datum::aclitem::check_column_type(&new.ty.ty)?;
     if new.is_virtual {
         check_virtual_type(&new.name, &new.ty)?;
     }

@@ -117,6 +117,7 @@ fn bind_attribute(binder: &Binder<'_>, clause: &ColumnClause) -> Result<ViewColu
         let message = format!("column \"{}\" has pseudo-type {ty}", clause.name.name);
         return Err(SqlError::new(sqlstate::INVALID_TABLE_DEFINITION, message));
     }
+    datum::aclitem::check_column_type(&ty.ty)?;
     let collation = declared_collation(binder, clause.collation.as_ref(), &ty)?;
     Ok(ViewColumn { name: clause.name.name.clone(), ty, collation })
 }

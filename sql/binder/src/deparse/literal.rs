@@ -141,6 +141,10 @@ impl Printer<'_> {
 
     /// A quoted literal that is read as a `to`. It stays as it was written if it is none.
     fn literal(&self, text: &str, to: &ColumnType, is_cast: bool) -> String {
+        // An empty list has no `=`, and names no role.
+        if to.ty.contains_aclitem() && text.contains('=') {
+            self.notes.has_acl_constant.set(true);
+        }
         let input =
             if to.ty == SqlType::Interval { to.clone() } else { ColumnType::plain(to.ty.clone()) };
         let element = to.ty.element_type();

@@ -186,7 +186,7 @@ pub(crate) fn print_tree(
     let params = ParamTypes::default();
     let resolver = &Resolver::new(binder.resolver.ctx, &params);
     let (bound_in, taken, aliases) = (binder.context.catalog, HashMap::new(), HashSet::new());
-    Printer {
+    let text = Printer {
         notes,
         resolver,
         bound_in,
@@ -208,5 +208,10 @@ pub(crate) fn print_tree(
         aliases,
         queries: HashSet::new(),
     }
-    .print()
+    .print()?;
+    // The constant holds the names of roles, and would not follow a rename.
+    if style == Style::Stored && notes.has_acl_constant.get() {
+        return Err(sql_error::SqlError::unsupported("a constant of type aclitem in a definition"));
+    }
+    Ok(text)
 }

@@ -1,6 +1,6 @@
 //! Choosing between overloads: the steps of PostgreSQL's sections 10.2 and 10.3, in their order.
 
-use super::{ImplicitCast, polymorphic};
+use super::{ImplicitCast, aclitem, polymorphic};
 use crate::cast::{self, CoercionContext};
 use crate::tree::{ArgPattern, FunctionDef};
 use datum::{Category, SqlType};
@@ -60,10 +60,14 @@ pub(super) fn choose<D: Clone>(
 /// The same among built-in overloads. SQL for format 7 has text in place of `pg_lsn`, so where nothing else fits, text is
 /// read as a position, or else the position as text.
 pub(super) fn choose_built_in(
-    candidates: Vec<Candidate>,
+    mut candidates: Vec<Candidate>,
     types: &[SqlType],
     assume_same: bool,
 ) -> Choice<&'static FunctionDef> {
+    // The overloads for `aclitem` must not make a released call such as `aclexplode($1)` ambiguous.
+    if candidates.len() > 1 && !types.iter().any(SqlType::contains_aclitem) {
+        candidates.retain(|own| !aclitem::is_taken_by(&own.args));
+    }
     if !types.contains(&SqlType::PgLsn) {
         return choose(candidates, types, assume_same);
     }

@@ -80,6 +80,8 @@ impl Resolver<'_> {
             // `choose_built_in` allows these.
             (SqlType::PgLsn, SqlType::Text)
             | (SqlType::Text | SqlType::Varchar, SqlType::PgLsn) => CoercionContext::Explicit,
+            // `bind_operator` allows this.
+            (SqlType::Text, SqlType::Aclitem) => CoercionContext::Explicit,
             _ => CoercionContext::Implicit,
         };
         self.coerce(expr, &ColumnType::plain(to.clone()), context)

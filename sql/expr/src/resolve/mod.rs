@@ -11,6 +11,7 @@
 //!   resolver.resolve_operator("=", Some(column), Expr::unknown("5", 20), Position(Some(18)))?
 //! ```
 
+mod aclitem;
 mod candidate;
 mod chain;
 mod coerce;

@@ -1,7 +1,7 @@
 //! Operators by symbol and operand types.
 
 use super::candidate::{Candidate, Choice, choose_built_in, is_exact};
-use super::{Resolver, polymorphic};
+use super::{Resolver, aclitem, polymorphic};
 use crate::error::Result;
 use crate::registry;
 use crate::tree::{BoundFunction, Expr, FuncRef, Position};
@@ -23,7 +23,10 @@ impl Resolver<'_> {
     ) -> Result<Expr> {
         let position = position.into();
         let args: Vec<Expr> = left.into_iter().chain([right]).collect();
-        let types: Vec<SqlType> = args.iter().map(|arg| arg.sql_type().clone()).collect();
+        let mut types: Vec<SqlType> = args.iter().map(|arg| arg.sql_type().clone()).collect();
+        if aclitem::seeks_made_item(symbol, &args) {
+            types[1] = SqlType::Aclitem;
+        }
         let func = self.bind_operator(symbol, &types, position.0)?;
         let args = args
             .into_iter()
@@ -62,6 +65,9 @@ impl Resolver<'_> {
         let candidate = match choose_built_in(candidates, types, true) {
             Choice::One(candidate) => candidate,
             Choice::None => {
+                if let Some(types) = aclitem::in_place_of_text(types) {
+                    return self.bind_operator(symbol, &types, position);
+                }
                 let signature = super::function::signature(symbol, types.iter());
                 if let Some(error) = absent::refusal(absent::Kind::Operator, &signature) {
                     return Err(error.at(position));

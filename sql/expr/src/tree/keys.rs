@@ -65,6 +65,6 @@ pub(crate) fn has_stable_output(ty: &SqlType) -> bool {
     let element = ty.element_type();
     let ty = element.as_ref().unwrap_or(ty);
     ty.is_reg() && !ty.names_search_object()
-        || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money)
+        || matches!(ty, Date | Timestamp | Timestamptz | Interval | Money | SqlType::Aclitem)
         || matches!(ty, Record | Defined(_) | Range(_) | SqlType::Multirange(_))
 }

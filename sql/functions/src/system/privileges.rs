@@ -1,13 +1,15 @@
 //! has_*_privilege and pg_has_role: (user, object, privilege) or (object, privilege), each by name or oid.
 
 use crate::args::{array, mismatch, oid, text, texts};
+use datum::aclitem::Item;
 use datum::blanks::TrimBlanks;
 use datum::keywords::{quote_identifier, quote_in_acl};
 use datum::{Datum, SqlType};
+use expr::cast::aclitem::role_oid;
 use expr::registry::Registry;
 use expr::session_facts::{ObjectKind, ObjectName};
 use expr::{EvalResult, Invocation, Volatility};
-use sql_error::SqlError;
+use sql_error::{SqlError, sqlstate};
 
 /// The OID of `pg_largeobject`.
 const LARGE_OBJECT_CLASS: u32 = 2613;
@@ -120,6 +122,54 @@ pub(crate) fn register_parameters(r: &mut Registry) {
     r.volatility(Volatility::Immutable);
 }
 
+pub(crate) fn register_aclitem(r: &mut Registry) {
+    r.volatility(Volatility::Stable);
+    let columns = "grantor oid, grantee oid, privilege_type text, is_grantable bool";
+    r.set_of("aclexplode(aclitem[]) record", columns, explode_items).reads_session = true;
+    r.volatility(Volatility::Immutable);
+    r.operator("aclitem = aclitem bool", |args, _| {
+        Ok(Datum::Bool(text(args, 0)? == text(args, 1)?))
+    });
+    r.operator("aclitem[] @> aclitem bool", |args, _| {
+        let sought = Item::parse(text(args, 1)?, || None)?;
+        Ok(Datum::Bool(items(args)?.iter().any(|item| item.includes(&sought))))
+    });
+}
+
+/// The elements of the `aclitem[]` that is the first argument.
+fn items(args: &[Datum]) -> expr::Result<Vec<Item>> {
+    let list = array(args, 0)?;
+    if list.dims.len() > 1 {
+        return Err(SqlError::invalid_parameter("ACL arrays must be one-dimensional"));
+    }
+    metering::reserve(list.items.len() * size_of::<Item>());
+    let mut parsed = Vec::with_capacity(list.items.len());
+    for item in &list.items {
+        let Some(item) = item.as_str() else {
+            let message = "ACL arrays must not contain null values";
+            return Err(SqlError::new(sqlstate::NULL_VALUE_NOT_ALLOWED, message));
+        };
+        parsed.push(Item::parse(item, || None)?);
+    }
+    Ok(parsed)
+}
+
+/// A row for each privilege of each item.
+fn explode_items(args: &[Datum], call: &Invocation<'_>) -> expr::Result<Vec<Vec<Datum>>> {
+    let mut rows = Vec::new();
+    for item in items(args)? {
+        metering::step();
+        let grantor = Datum::Oid(role_oid(&item.grantor, call.ctx)?);
+        let grantee = Datum::Oid(role_oid(&item.grantee, call.ctx)?);
+        for (letter, word) in PRIVILEGES {
+            if let Some((_, is_grantable)) = item.letters().find(|(own, _)| *own == letter) {
+                rows.push(vec![grantor.clone(), grantee.clone(), word.into(), is_grantable.into()]);
+            }
+        }
+    }
+    Ok(rows)
+}
+
 fn make_acl_item(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
     let [Datum::Oid(grantee), Datum::Oid(grantor), Datum::Text(list), Datum::Bool(is_grantable)] =
         args
@@ -187,8 +237,7 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
             return Err(SqlError::internal(message));
         }
     };
-    let owner =
-        call.ctx.facts.object_names().role_name(*owner).unwrap_or_else(|| owner.to_string());
+    let owner = role_in_acl(*owner, call);
     let items = [("", of_public), (owner.as_str(), of_owner)].into_iter();
     let items = items.filter(|(_, letters)| !letters.is_empty());
     Ok(texts(items.map(|(grantee, letters)| format!("{grantee}={letters}/{owner}"))))

@@ -93,6 +93,7 @@ pub fn arrow_type(ty: &SqlType) -> DataType {
         | SqlType::Tsquery
         | SqlType::Refcursor
         | SqlType::Cstring
+        | SqlType::Aclitem
         | SqlType::Int2Vector
         | SqlType::OidVector
         | SqlType::Record

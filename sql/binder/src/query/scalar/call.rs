@@ -534,7 +534,8 @@ pub(super) fn sort_keys(binder: &mut Binder<'_>, items: &[OrderItem]) -> Result<
 pub(crate) fn check_sortable(binder: &Binder<'_>, expr: &Expr, pos: Pos) -> Result<()> {
     let ty = expr.sql_type();
     let element = ty.element_type().unwrap_or_else(|| ty.clone());
-    if !element.has_equality() || matches!(element, SqlType::Void | SqlType::Xid) {
+    if !element.has_equality() || matches!(element, SqlType::Void | SqlType::Xid | SqlType::Aclitem)
+    {
         let message = format!("could not identify an ordering operator for type {}", ty.name());
         return Err(binder
             .error("42883", message, pos)
