@@ -60,9 +60,9 @@ pub(crate) fn find_row_type(binder: &Binder<'_>, name: &ObjectName) -> Result<Op
     }
 }
 
-/// Whether `name` is the pseudo-type `anyarray`, and not a user's type of that name.
-pub(crate) fn is_any_array(binder: &Binder<'_>, name: &TypeName) -> bool {
-    name.name.name() == "anyarray"
+/// Whether `name` is PostgreSQL's type `word`, which is no [`SqlType`], and not a user's type of that name.
+pub(crate) fn is_internal_type(binder: &Binder<'_>, name: &TypeName, word: &str) -> bool {
+    name.name.name() == word
         && name.name.schema().is_none_or(|schema| schema == "pg_catalog")
         && !(name.array || name.set_of)
         && name.modifiers.is_empty()

@@ -142,7 +142,8 @@ fn what_is_absent_is_refused_by_name() {
         absent::entries(kind).map(move |name| (format!("{before}{name}"), name))
     };
     statements.extend(of(Kind::Relation, "TABLE ").chain(of(Kind::Setting, "SHOW ")));
-    statements.extend(of(Kind::Type, "SELECT NULL::").filter(|(_, name)| *name != "xid8"));
+    let castable = ["xid8", "pg_node_tree"];
+    statements.extend(of(Kind::Type, "SELECT NULL::").filter(|(_, name)| !castable.contains(name)));
 
     let script = tempfile::NamedTempFile::new().unwrap();
     let lines = Vec::from_iter(

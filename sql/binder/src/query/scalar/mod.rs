@@ -27,7 +27,7 @@ use super::from::record_fields::with_fields_of_set;
 use crate::noting::note_expr;
 use crate::scope::Clause;
 use crate::state::{Binder, National};
-use crate::types::{bind_type, is_any_array};
+use crate::types::{bind_type, is_internal_type};
 use collation::{apply_collation, bind_collate, collated, field_collation, refuse_mismatch};
 use column::{no_table, whole_row};
 use datum::{ColumnType, SqlType};
@@ -189,7 +189,12 @@ fn expr_here(binder: &mut Binder<'_>, ast: &Ast) -> Result<Expr> {
                 Ok(test)
             }
         },
-        ExprKind::Cast(arg, ty) if is_any_array(binder, ty) => cast_to_any_array(binder, arg, ty),
+        ExprKind::Cast(arg, ty) if is_internal_type(binder, ty, "anyarray") => {
+            cast_to_any_array(binder, arg, ty)
+        }
+        ExprKind::Cast(arg, ty) if is_internal_type(binder, ty, "pg_node_tree") => {
+            cast_to_node_tree(binder, arg, ty)
+        }
         ExprKind::Cast(arg, ty) => {
             let target = bind_type(binder, ty)?;
             let cast = bind_cast(binder, arg, target.clone(), at)?;
@@ -439,17 +444,41 @@ pub(super) fn refuse(
     binder.error(sqlstate, message, pos)
 }
 
+/// The catalogs' columns of this type are text here, so the cast leaves a column of text, or NULL, as text.
+///
+/// # Errors
+/// 0A000 for any other value, as in PostgreSQL.
+fn cast_to_node_tree(binder: &mut Binder<'_>, arg: &Ast, name: &TypeName) -> Result<Expr> {
+    let value = bind_expr(binder, arg)?;
+    let value = match &arg.kind {
+        ExprKind::Null => Expr::constant(datum::Datum::Null, SqlType::Text),
+        ExprKind::Column(_) if *value.sql_type() == SqlType::Text => value,
+        _ => {
+            let message = "cannot accept a value of type pg_node_tree";
+            return Err(binder.error("0A000", message, name.pos));
+        }
+    };
+    binder.note(|notes| _ = notes.types.insert(name.pos, value.ty().clone()));
+    Ok(value)
+}
+
 /// The array keeps its own type, and a stored definition names that type.
 ///
 /// # Errors
 /// 42846 for a value that is no array.
 fn cast_to_any_array(binder: &mut Binder<'_>, arg: &Ast, name: &TypeName) -> Result<Expr> {
-    let value = bind_expr(binder, arg)?;
+    let mut value = bind_expr(binder, arg)?;
+    if matches!(arg.kind, ExprKind::Null) {
+        value = Expr::constant(datum::Datum::Null, SqlType::array_of(SqlType::Text));
+    }
     if value.is_unknown() {
         let what = "a cast of an untyped value to anyarray";
         return Err(SqlError::unsupported(what).at(binder.at(name.pos)));
     }
-    if !value.sql_type().is_array() {
+    // This column of `pg_attribute` is of type `anyarray` in PostgreSQL, and text here.
+    let is_missing_value = matches!(&arg.kind, ExprKind::Column(parts)
+        if parts.last().is_some_and(|own| own.name == "attmissingval"));
+    if !value.sql_type().is_array() && !is_missing_value {
         let message = format!("cannot cast type {} to anyarray", value.sql_type());
         return Err(binder.error("42846", message, name.pos));
     }
