@@ -25,12 +25,23 @@ impl PartitionTree {
         known: &[Datum],
         eval: &EvalContext<'_>,
     ) -> Vec<&Arc<TableDescriptor>> {
-        let (mut leaves, mut open) = (Vec::new(), vec![self]);
+        let mut tables = self.tables_for(conjuncts, start, known, eval);
+        tables.retain(|table| !table.is_partitioned());
+        tables
+    }
+
+    /// The same with the partitioned tables whose bounds have decided it, each before its partitions.
+    pub fn tables_for(
+        &self,
+        conjuncts: &[Expr],
+        start: usize,
+        known: &[Datum],
+        eval: &EvalContext<'_>,
+    ) -> Vec<&Arc<TableDescriptor>> {
+        let (mut tables, mut open) = (Vec::new(), vec![self]);
         while let Some(node) = open.pop() {
-            let Some(map) = &node.map else {
-                leaves.push(&node.table);
-                continue;
-            };
+            tables.push(&node.table);
+            let Some(map) = &node.map else { continue };
             let level = Level { table: &node.table, map, key: node.key_from(start), known, eval };
             let Some(chosen) = level.all(conjuncts) else {
                 open.extend(node.children.iter().rev());
@@ -41,7 +52,7 @@ impl PartitionTree {
             positions.sort_unstable();
             open.extend(positions.into_iter().rev().map(|at| &node.children[*at]));
         }
-        leaves
+        tables
     }
 
     /// Its key, with the root's columns numbered from `start`.
@@ -246,17 +257,27 @@ impl Level<'_> {
         limits.extend(
             next.iter().map(|term| (term.op, [prefix, std::slice::from_ref(&term.value)].concat())),
         );
-        let overlaps = |range: &&RangePartition| {
+        let ends_late_enough = |range: &&RangePartition| {
             limits.iter().all(|(op, key)| match op {
-                Comparison::Lt | Comparison::Le => op.holds(map.compare_to_key(&range.from, key)),
                 Comparison::Ge if key.len() < self.key.len() => {
                     map.compare_to_key(&range.to, key).is_ge()
                 }
                 Comparison::Ge | Comparison::Gt => map.compare_to_key(&range.to, key).is_gt(),
-                Comparison::Eq | Comparison::Ne => true,
+                Comparison::Lt | Comparison::Le | Comparison::Eq | Comparison::Ne => true,
             })
         };
-        let ranges: Vec<&RangePartition> = map.ranges().filter(overlaps).collect();
+        let lowest = limits.iter().find(|(op, key)| {
+            matches!(op, Comparison::Ge | Comparison::Gt) && key.len() == self.key.len()
+        });
+        let begins_early_enough = |range: &&RangePartition| {
+            limits.iter().all(|(op, key)| {
+                !matches!(op, Comparison::Lt | Comparison::Le)
+                    || op.holds(map.compare_to_key(&range.from, key))
+            })
+        };
+        let candidates = map.ranges_from(lowest.map(|(_, key)| key.as_slice()));
+        let ranges: Vec<&RangePartition> =
+            candidates.take_while(begins_early_enough).filter(ends_late_enough).collect();
         let default = map.default.filter(|_| !self.covers(&ranges, &limits));
         ranges.iter().map(|range| range.table).chain(default).collect()
     }

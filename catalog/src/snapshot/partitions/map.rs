@@ -12,6 +12,7 @@ use imbl::OrdMap;
 use sql_error::{SqlError, sqlstate};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Bound;
 use std::sync::Arc;
 use syntax::schema::{PartitionBound, PartitionStrategy, RangeValue};
 
@@ -92,6 +93,14 @@ impl PartitionMap {
     /// In ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = &RangePartition> {
         self.ranges.values().map(Arc::as_ref)
+    }
+
+    /// The same without those before the last one that begins at or below `key`. A key must be whole, and have no NULL.
+    pub fn ranges_from(&self, key: Option<&[Datum]>) -> impl Iterator<Item = &RangePartition> {
+        let first = key.and_then(|key| Some(self.ranges.get_prev(&RowKey(key))?.0.clone()));
+        let start: Bound<Point> = first.map_or(Bound::Unbounded, Bound::Included);
+        let ranges = self.ranges.range::<_, Point>((start, Bound::<Point>::Unbounded));
+        ranges.map(|(_, range)| &**range)
     }
 
     /// The listed values other than NULL, in ascending order, with their partitions.
