@@ -4,6 +4,7 @@
 //! Statements
 //!   statement          the entry, and what a statement answers
 //!   copy, explain, analyze
+//!   partition_choice   the partitions that an execution can use, known before it begins
 //!   vector_build       the tree of a new vector index
 //!   fill               the rows of CREATE TABLE AS
 //!   parts              queries that lock their rows as the client fetches them
@@ -74,6 +75,7 @@ pub mod nested;
 pub mod number_blocks;
 pub mod oltp;
 pub mod pages;
+pub mod partition_choice;
 mod partitions;
 pub mod parts;
 pub mod point;

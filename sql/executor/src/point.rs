@@ -79,7 +79,7 @@ pub fn is_self_contained_or_generated(value: &Expr) -> bool {
 }
 
 /// Ignores the operands of `part`.
-fn needs_session(part: &Expr) -> bool {
+pub(crate) fn needs_session(part: &Expr) -> bool {
     let is_immutable = |func: &BoundFunction| func.def.volatility == Volatility::Immutable;
     match part {
         Expr::Subquery { .. } | Expr::OuterColumn { .. } => true,

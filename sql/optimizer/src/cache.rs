@@ -28,7 +28,7 @@ impl Cache {
     /// The plan of `rel`, which is the same query at every call.
     pub fn get(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>> {
         let slot = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let fits = |known: &Known| known.query.fits(env.eval);
+        let fits = |known: &Known| known.query.fits(env);
         let known = slot().iter().find(|known| fits(known)).cloned();
         let query = match &known {
             Some(known) => known.query.clone(),
@@ -40,7 +40,7 @@ impl Cache {
         });
         let plans = current.as_ref().map_or(&[][..], |known| &known.plans);
         let magnitudes = estimate::magnitudes(&query, env);
-        let serves = |plan: &Chosen| plan.form.as_ref().is_none_or(|form| form.fits(env.eval));
+        let serves = |plan: &Chosen| plan.form.as_ref().is_none_or(|form| form.fits(env));
         if let Some((_, plan)) = plans.iter().find(|(own, plan)| *own == magnitudes && serves(plan))
         {
             return Ok(plan.node.clone());

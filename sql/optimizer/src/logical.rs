@@ -10,8 +10,9 @@ use crate::partition_pruning::Pruning;
 use crate::switches::Switch;
 use catalog::{Oid, TableDescriptor};
 use datum::{ColumnType, SqlType};
-use expr::{EvalContext, Expr};
+use expr::Expr;
 use plan::conditions::reads;
+use plan::optimize::Environment;
 use plan::physical::JoinType;
 use plan::{
     AggregateCall, ApplyKind, CteId, Field, PartitionTree, Rel, RowSource, Sample, SetCall,
@@ -45,9 +46,9 @@ pub(crate) struct Query {
 
 impl Query {
     /// Whether its switches and its choice of partitions are right for this execution.
-    pub fn fits(&self, eval: &EvalContext<'_>) -> bool {
-        self.switches.iter().all(|switch| switch.holds(eval))
-            && self.prunings.iter().all(|pruning| pruning.holds(eval))
+    pub fn fits(&self, env: Environment<'_>) -> bool {
+        self.switches.iter().all(|switch| switch.holds(env.eval))
+            && self.prunings.iter().all(|pruning| pruning.holds(env))
     }
 }
 

@@ -1,11 +1,13 @@
 //! The partitions that a plan was made for.
 //!
 //! A key is compared with constants, parameters and stable expressions as they are in this execution. The plan is kept
-//! with its [`Pruning`], and serves only the executions that are left with the same partitions.
+//! with its [`Pruning`], and serves only the executions that are left with the same partitions. A partition that the
+//! statement has not locked is always left out: the session has pruned it by conditions of the same query.
 
 use catalog::TableDescriptor;
-use expr::{EvalContext, Expr};
+use expr::Expr;
 use plan::PartitionTree;
+use plan::optimize::Environment;
 use std::sync::Arc;
 
 pub(crate) struct Pruning {
@@ -21,11 +23,11 @@ impl Pruning {
         tree: &Arc<PartitionTree>,
         start: usize,
         conjuncts: &[Expr],
-        eval: &EvalContext<'_>,
+        env: Environment<'_>,
     ) -> Self {
         let conjuncts = conjuncts.to_vec();
         let mut pruning = Self { tree: tree.clone(), start, conjuncts, leaves: Vec::new() };
-        pruning.leaves = pruning.choose(eval).into_iter().cloned().collect();
+        pruning.leaves = pruning.choose(env).into_iter().cloned().collect();
         pruning
     }
 
@@ -35,11 +37,13 @@ impl Pruning {
     }
 
     /// Whether another execution is left with the same partitions.
-    pub fn holds(&self, eval: &EvalContext<'_>) -> bool {
-        self.choose(eval).iter().map(|leaf| leaf.oid).eq(self.leaves.iter().map(|leaf| leaf.oid))
+    pub fn holds(&self, env: Environment<'_>) -> bool {
+        self.choose(env).iter().map(|leaf| leaf.oid).eq(self.leaves.iter().map(|leaf| leaf.oid))
     }
 
-    fn choose(&self, eval: &EvalContext<'_>) -> Vec<&Arc<TableDescriptor>> {
-        self.tree.leaves_for(&self.conjuncts, self.start, &[], eval)
+    fn choose(&self, env: Environment<'_>) -> Vec<&Arc<TableDescriptor>> {
+        let mut leaves = self.tree.leaves_for(&self.conjuncts, self.start, &[], env.eval);
+        leaves.retain(|leaf| env.tables.may_use_partition(self.tree.table.oid, leaf.oid));
+        leaves
     }
 }

@@ -9,24 +9,25 @@ use crate::partition_pruning::Pruning;
 use crate::rewrite;
 use catalog::{RowKey, TableDescriptor};
 use datum::{Datum, SqlType};
+use expr::Expr;
 use expr::work::STEP;
-use expr::{EvalContext, Expr};
 use plan::PartitionTree;
 use plan::conditions::reads;
+use plan::optimize::Environment;
 use plan::physical::JoinType;
 use plan::stack::with_stack;
 use std::sync::Arc;
 use syntax::Result;
 
-pub(crate) fn expand(query: &mut Query, eval: &EvalContext<'_>) -> Result<()> {
+pub(crate) fn expand(query: &mut Query, env: Environment<'_>) -> Result<()> {
     let Query { root, columns, prunings, .. } = query;
-    Expander { columns, prunings, eval }.tree(&mut root.tree)
+    Expander { columns, prunings, env }.tree(&mut root.tree)
 }
 
 struct Expander<'a> {
     columns: &'a mut Columns,
     prunings: &'a mut Vec<Pruning>,
-    eval: &'a EvalContext<'a>,
+    env: Environment<'a>,
 }
 
 impl Expander<'_> {
@@ -47,7 +48,7 @@ impl Expander<'_> {
     }
 
     fn scan(&mut self, scan: &Scan, partitions: &Arc<PartitionTree>) -> Result<Logical> {
-        let pruning = Pruning::new(partitions, scan.cols.start, &scan.conjuncts, self.eval);
+        let pruning = Pruning::new(partitions, scan.cols.start, &scan.conjuncts, self.env);
         let (parent, cols) = (&*self.columns.tables[scan.table].clone(), output_of(scan));
         let read = |leaf: &Arc<TableDescriptor>| match parent.has_xmin() {
             true => Arc::new(leaf.with_xmin()),
@@ -67,9 +68,7 @@ impl Expander<'_> {
                 Logical::Append { arms, cols, partitions: Some(Box::new(partitions)) }
             }
         };
-        if !scan.conjuncts.is_empty() {
-            self.prunings.push(pruning);
-        }
+        self.prunings.push(pruning);
         Ok(node)
     }
 
@@ -102,7 +101,7 @@ impl Expander<'_> {
         parent: &TableDescriptor,
         leaf: &Arc<TableDescriptor>,
     ) -> Result<Output> {
-        self.eval.charge(
+        self.env.eval.charge(
             STEP * (scan.cols.len() + scan.conjuncts.iter().map(Expr::size).sum::<usize>()),
         )?;
         self.columns.check_size()?;

@@ -29,7 +29,7 @@ fn normalize(rel: &Rel, joined: &[usize], env: Environment<'_>) -> Result<Option
     if !query.columns.partitions.is_empty() {
         prune::prune(&mut query);
         validate::after(Step::Prune, &mut query);
-        partitions::expand(&mut query, env.eval)?;
+        partitions::expand(&mut query, env)?;
         validate::after(Step::ExpandPartitions, &mut query);
     }
     prune::prune(&mut query);

@@ -4,7 +4,7 @@ use crate::access::Access;
 use crate::physical::{Estimate, Node};
 use crate::rel::{Rel, SortKey};
 use catalog::statistics::TableStatistics;
-use catalog::{IndexId, TableDescriptor};
+use catalog::{IndexId, Oid, TableDescriptor};
 use expr::{EvalContext, Expr};
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -65,6 +65,11 @@ pub trait Tables {
         _index: IndexId,
     ) -> Option<Vec<Expr>> {
         None
+    }
+
+    /// False if the statement has ruled out this partition of a table that it names, and so holds no lock on it.
+    fn may_use_partition(&self, _table: Oid, _partition: Oid) -> bool {
+        true
     }
 }
 

@@ -29,6 +29,7 @@ mod notification_queue;
 mod notifications;
 mod online_changes;
 mod parallel;
+mod partition_locks;
 mod past;
 mod peers;
 mod postgresql_version;

@@ -8,7 +8,7 @@ use crate::profile::Profile;
 use crate::statistics::activity::Changes;
 use crate::table_code::TableCode;
 use crate::unseen::Unseen;
-use catalog::{Catalog, TableDescriptor};
+use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::{
     Key, KvResult, KvTransaction, ReadAt, SavepointKind, Span, Timestamp, WaitPolicy,
 };
@@ -19,7 +19,7 @@ use settings::Delegate;
 use sql_base::Row;
 use sql_base::limits::{Deadline, Limits};
 use sql_error::{Notice, SqlResult};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
@@ -32,6 +32,9 @@ pub struct Named {
     pub prepared: Vec<PreparedInfo>,
     pub cursors: Vec<CursorInfo>,
 }
+
+/// For some partitioned tables that a statement names, the only partitions that it has locked, at all levels.
+pub type ChosenPartitions = BTreeMap<Oid, BTreeSet<Oid>>;
 
 /// Made once per execution; everything in it is cheap to clone. Executors share it as an `Arc`.
 pub struct ExecContext {
@@ -49,6 +52,8 @@ pub struct ExecContext {
     pub read_at: ReadAt,
     /// The catalog the plan was made for.
     pub catalog: Arc<Catalog>,
+    /// `None` if the statement may use all partitions of its tables.
+    pub partitions: Option<Arc<ChosenPartitions>>,
     /// `now` is the transaction's start.
     pub types: Arc<TypeContext>,
     pub params: Arc<[Datum]>,
@@ -88,6 +93,12 @@ impl ExecContext {
     #[inline]
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
         self.host.shared().codes.get(table, &self.catalog)
+    }
+
+    /// Whether the statement may read or write this partition of `table`, which it names.
+    pub(crate) fn has_chosen(&self, table: Oid, partition: Oid) -> bool {
+        let chosen = self.partitions.as_ref().and_then(|all| all.get(&table));
+        chosen.is_none_or(|chosen| chosen.contains(&partition))
     }
 
     pub(crate) fn vectorized(&self) -> &dyn VectorizedEngine {
@@ -279,6 +290,7 @@ impl ExecContext {
             snapshot: self.snapshot,
             read_at: self.read_at,
             catalog: self.catalog.clone(),
+            partitions: self.partitions.clone(),
             types: self.types.clone(),
             params: self.params.clone(),
             statement_timestamp: self.statement_timestamp,

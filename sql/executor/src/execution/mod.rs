@@ -26,7 +26,7 @@ mod shared_scan;
 mod unfetched;
 mod with_frame;
 
-pub use context::{ExecContext, Named};
+pub use context::{ChosenPartitions, ExecContext, Named};
 pub use engine::{ColumnRead, ColumnScan, Fragment, ScanStep, VectorizedEngine};
 pub use host::{
     AuthorityHost, ClusterHost, Host, RoutineHost, Shared, TransactionHost, TriggerCall,

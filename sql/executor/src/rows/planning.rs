@@ -3,7 +3,7 @@
 use crate::execution::ExecContext;
 use crate::vector_index;
 use catalog::statistics::TableStatistics;
-use catalog::{IndexId, TableDescriptor};
+use catalog::{IndexId, Oid, TableDescriptor};
 use expr::Expr;
 use plan::optimize::{
     Choice, Environment, Executor, Optimizer, Options, Plans, Tables, VectorIndexes,
@@ -33,6 +33,10 @@ impl Tables for ExecContext {
 
     fn index_expressions(&self, table: &Arc<TableDescriptor>, index: IndexId) -> Option<Vec<Expr>> {
         Some(self.code(table).ok()?.index(index).ok()?.expressions.clone())
+    }
+
+    fn may_use_partition(&self, table: Oid, partition: Oid) -> bool {
+        self.has_chosen(table, partition)
     }
 }
 

@@ -25,7 +25,11 @@ pub(super) fn route(
     }
     require_admitted(ctx, root, row)?;
     match root.partition_tree(&ctx.catalog)?.route(row, &ctx.eval())? {
-        Route::Leaf(leaf) => ctx.code(leaf),
+        Route::Leaf(leaf) if ctx.has_chosen(root.table.oid, leaf.oid) => ctx.code(leaf),
+        Route::Leaf(leaf) => Err(SqlError::internal(format!(
+            "a row belongs in partition \"{}\", which its statement has not locked",
+            leaf.name
+        ))),
         Route::Missing { table, key } => {
             Err(violation::no_partition(&*ctx.code(table)?, &key, &ctx.types))
         }

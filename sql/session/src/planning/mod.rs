@@ -13,6 +13,7 @@ pub(crate) mod lending;
 mod literals;
 mod templates;
 
+use crate::prepared::partitions::PartitionLocks;
 use crate::prepared::short_paths::{self, PointPlan, PointWrite, RecentPlan};
 use crate::prepared::tables::{self, read_tables, written_tables};
 use crate::prepared::{PlanKey, Prepared, Statement, VersionedPlan};
@@ -408,9 +409,13 @@ pub(crate) fn versioned(
         authority.changes_schema = matches!(&planned.plan, Plan::Ddl(ddl) if !matches!(**ddl, plan::DdlPlan::CreateTableAs { .. }));
     }
     let is_plain = !calls_routines && exclusive_tables.is_empty();
+    let codes = &session.server.shared.codes;
+    let partition_locks =
+        PartitionLocks::of(&planned, &shared_tables, &read_tables, catalog, codes);
     VersionedPlan {
         authority: Arc::new(authority.writing(&shared_tables, catalog)),
         read_tables,
+        partition_locks: partition_locks.map(Box::new),
         calls_routines,
         shared_tables,
         exclusive_tables,

@@ -4,6 +4,7 @@
 //! plans the text again and swaps the plan inside; if the columns then differ from those that the
 //! client was told, it is 0A000, as in PostgreSQL.
 
+pub(crate) mod partitions;
 pub(crate) mod short_paths;
 pub(crate) mod tables;
 
@@ -14,6 +15,7 @@ use core_domain::Timestamp;
 use datum::SqlType;
 use executor::stream::ColumnDesc;
 use parking_lot::RwLock;
+use partitions::PartitionLocks;
 use plan::{Plan, Planned, Tag};
 use settings::{Actor, Effective};
 use short_paths::{PointPlan, PointWrite, RecentPlan};
@@ -63,6 +65,8 @@ pub struct VersionedPlan {
     pub(crate) exclusive_tables: Box<[u32]>,
     /// Other tables that it reads.
     pub(crate) read_tables: Box<[u32]>,
+    /// If an execution needs only some of the partitions in these lists.
+    pub(crate) partition_locks: Option<Box<PartitionLocks>>,
     /// [`read_spans`](Self::read_spans), of which a partitioned table has many.
     pub(crate) spans: OnceLock<Box<[core_domain::Span]>>,
     /// It may call routines, triggers included.
@@ -190,6 +194,7 @@ impl Prepared {
             shared_tables: Box::default(),
             exclusive_tables: Box::default(),
             read_tables: Box::default(),
+            partition_locks: None,
             calls_routines: false,
             point: None,
             point_write: None,

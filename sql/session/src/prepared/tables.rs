@@ -8,7 +8,7 @@
 //! ```
 //!
 //! All are held before the statement's snapshot, so relatives also where no row turns out to need them. A partitioned
-//! table is held with all its partitions.
+//! table is listed with all its partitions, of which `partitions.rs` may leave some out for one execution.
 
 use catalog::{BoundSql, Catalog, Oid, TableDescriptor};
 use core_domain::planted::{PlantedBug, is_planted};
@@ -20,7 +20,7 @@ use syntax::locks::TableLockMode;
 use syntax::schema::{ForeignKeyAction, TriggerTiming};
 
 /// A table's oid, and how it is held.
-type Shared = (u32, TableLockMode);
+pub(crate) type Shared = (u32, TableLockMode);
 
 /// How the tables are held that `plan` only reads.
 pub(crate) fn mode_of_reading(plan: &Plan) -> TableLockMode {
@@ -49,6 +49,14 @@ pub(crate) fn written_tables(plan: &Plan, catalog: &Catalog) -> (Box<[Shared]>, 
     let exclusive = exclusive.map(|(table, _)| table).collect();
     shared.dedup_by_key(|(table, _)| *table);
     (shared.into(), exclusive)
+}
+
+/// Each table once for every way in which `planned` reaches it: by its or an ancestor's name, as a target, or by a foreign key.
+pub(super) fn reached_tables(planned: &Planned, catalog: &Catalog) -> Vec<Oid> {
+    let mut shared = Vec::new();
+    add_plan(&planned.plan, catalog, &mut shared);
+    let named = planned.uses.iter().flat_map(|used| catalog.table_tree(used.relation));
+    named.map(|table| table.oid).chain(shared.into_iter().map(|(table, _)| table)).collect()
 }
 
 /// Whether `plan` changes rows of temporary tables and nothing else, which a read-only transaction may do.

@@ -15,6 +15,7 @@ pub(crate) mod snapshot_schema;
 use super::{commit_check, lock_table, lost_race, past, provisional, recent, settle, suspended};
 use crate::facts::{CatalogScope, Facts};
 use crate::planning;
+use crate::prepared::partitions::ChosenLocks;
 use crate::prepared::tables::mode_of_reading;
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
@@ -69,14 +70,14 @@ async fn begin_with_current_plan(
     prepared: &Arc<Prepared>,
     params: &Arc<[Datum]>,
 ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
-    let mut plan = hold_tables(session, plan, prepared).await?;
+    let (mut plan, mut chosen) = hold_tables(session, plan, prepared, params).await?;
     let is_first = session.txn.snapshot_catalog.is_none();
     let keeps_snapshot = session.txn.isolation.keeps_snapshot();
     let mut is_kept = session.txn.as_of.is_some()
         || !is_first && (keeps_snapshot || session.routines.fixed_view().is_some());
     let (kv, snapshot) = loop {
         let has_ceiling = session.server.catalog.ceiling().is_some();
-        let (kv, snapshot) = take_snapshot(session, &plan).await?;
+        let (kv, snapshot) = take_snapshot(session, &plan, chosen.as_deref()).await?;
         // In this order: a newer catalog may come in between.
         let is_known = !session.server.catalog.is_outdated()
             || Box::pin(learn_schema(session, &*kv, &plan, snapshot)).await?;
@@ -96,7 +97,7 @@ async fn begin_with_current_plan(
             (false, _) => {}
         }
         if needs_snapshot || !is_current {
-            plan = hold_tables(session, &plan, prepared).await?;
+            (plan, chosen) = hold_tables(session, &plan, prepared, params).await?;
         }
     };
     // A schema change that failed after a savepoint may have taken the snapshot.
@@ -106,7 +107,7 @@ async fn begin_with_current_plan(
     }
     note_snapshot(session, &*kv, &plan);
     let plan = snapshot_schema::fit_to_snapshot(session, plan, prepared)?;
-    let ctx = exec_context(session, kv, snapshot, &plan, params.clone())?;
+    let ctx = exec_context(session, kv, snapshot, &plan, params.clone(), chosen.as_deref())?;
     Ok((plan, ctx))
 }
 
@@ -177,7 +178,7 @@ async fn catch_up(session: &Session) -> SqlResult<()> {
 }
 
 /// The plan that is current in the open transaction, which shares the tables that it writes and,
-/// in a block, those that it reads.
+/// in a block, those that it reads. Also returns those tables, if `params` have ruled out some partitions.
 ///
 /// # Errors
 /// 55P03 if a table stays locked; what has become wrong with the statement in the meantime.
@@ -185,7 +186,8 @@ async fn hold_tables(
     session: &mut Session,
     plan: &Arc<VersionedPlan>,
     prepared: &Arc<Prepared>,
-) -> SqlResult<Arc<VersionedPlan>> {
+    params: &[Datum],
+) -> SqlResult<(Arc<VersionedPlan>, Option<Box<ChosenLocks>>)> {
     let mut plan = plan.clone();
     loop {
         let kv = open_transaction(session, &plan).await?;
@@ -195,8 +197,13 @@ async fn hold_tables(
         if !plan.exclusive_tables.is_empty() {
             Box::pin(lock_table::hold_read_mostly(session, &plan, &*kv)).await?;
         }
+        let chosen = choose_partitions(session, &plan, params);
+        let (shared_tables, read_tables) = match &chosen {
+            Some(chosen) => (&chosen.shared_tables[..], &chosen.read_tables[..]),
+            None => (&plan.shared_tables[..], &plan.read_tables[..]),
+        };
         let (owner, limits) = (kv.id().0, session.limits());
-        for (table, mode) in &plan.shared_tables {
+        for (table, mode) in shared_tables {
             let guards = session.txn.guards(&session.server, owner);
             guards.hold(*table, *mode, &*session.core, limits).await?;
         }
@@ -206,7 +213,7 @@ async fn hold_tables(
             || plan.planned.plan.writes()
             || session.server.locks.tables().any_against_readers()
         {
-            for table in &plan.read_tables {
+            for table in read_tables {
                 let guards = session.txn.guards(&session.server, owner);
                 guards.hold(*table, mode, &*session.core, limits).await?;
             }
@@ -216,14 +223,25 @@ async fn hold_tables(
         }
         // A plan on the transaction's own catalog is in no cache, so it would be bound again.
         if session.txn.catalog.is_some() && is_on_known_catalog(&session.server, &plan) {
-            return Ok(plan);
+            return Ok((plan, chosen));
         }
         let current = planning::plan_to_run(session, prepared).await?;
         if current.catalog.version() == plan.catalog.version() && session.txn.catalog.is_none() {
-            return Ok(current);
+            return Ok((current, chosen));
         }
         plan = current;
     }
+}
+
+/// `None` if this execution locks all tables of `plan`. The transaction must be open, because its start is `now()`.
+fn choose_partitions(
+    session: &mut Session,
+    plan: &VersionedPlan,
+    params: &[Datum],
+) -> Option<Box<ChosenLocks>> {
+    let locks = plan.partition_locks.as_ref()?;
+    let types = session.transaction_types();
+    locks.choose(&plan.catalog, params, types, &session.planning_limits()).map(Box::new)
 }
 
 /// Opens the transaction that `plan` runs in, if none is open and the plan may run in it.
@@ -298,7 +316,7 @@ pub(crate) fn read_wish(session: &Session, plan: &VersionedPlan) -> ReadWish {
     // At every level a session reads its temporary tables as it has left them.
     let may_read_temporary = match is_shared {
         true => !keeps_snapshot && plan.catalog.temporary_version() != 0,
-        false => plan.tables().any(|table| is_temporary(*table)),
+        false => plan.uses_temporary_tables(),
     };
     let floor = if may_read_temporary { floor.max(session.causal.seen) } else { floor };
     let floor = floor.max(session.txn.locked_at.unwrap_or_default());
@@ -322,18 +340,19 @@ pub(crate) async fn begin_statement(
     plan: &VersionedPlan,
     params: Arc<[Datum]>,
 ) -> SqlResult<Arc<ExecContext>> {
-    let (kv, snapshot) = take_snapshot(session, plan).await?;
+    let (kv, snapshot) = take_snapshot(session, plan, None).await?;
     if session.txn.snapshot_catalog.is_none() && session.txn.isolation.keeps_snapshot() {
         Box::pin(find_snapshot_catalog(session, plan, snapshot)).await?;
     }
     note_snapshot(session, &*kv, plan);
-    exec_context(session, kv, snapshot, plan, params)
+    exec_context(session, kv, snapshot, plan, params, None)
 }
 
 /// Begins the key-value statement.
 async fn take_snapshot(
     session: &mut Session,
     plan: &VersionedPlan,
+    chosen: Option<&ChosenLocks>,
 ) -> SqlResult<(Arc<dyn KvTransaction>, Timestamp)> {
     let kv = open_transaction(session, plan).await?;
     let is_raft =
@@ -365,7 +384,11 @@ async fn take_snapshot(
             // Its id comes along with the snapshot: the tables were held without one.
             (true, _) => kv.begin_statement(StatementMode::Write).await,
             (false, Some(_)) => kv.begin_statement(StatementMode::Strong).await,
-            (false, None) => begin_read(session, &*kv, plan, plan.read_spans()).await,
+            (false, None) => {
+                let narrowed = chosen.map(|chosen| plan.spans_of(chosen.tables()));
+                let spans = narrowed.as_deref().unwrap_or_else(|| plan.read_spans());
+                begin_read(session, &*kv, plan, spans).await
+            }
         }
     };
     let snapshot = tokio::select! {
@@ -424,9 +447,10 @@ fn exec_context(
     snapshot: Timestamp,
     plan: &VersionedPlan,
     params: Arc<[Datum]>,
+    chosen: Option<&ChosenLocks>,
 ) -> SqlResult<Arc<ExecContext>> {
     session.last_actor = plan.made_for.actor;
-    let types = session.transaction_types();
+    let types = chosen.map_or_else(|| session.transaction_types(), |chosen| chosen.types.clone());
     let current_row = session.current_row(&plan.planned, &params)?;
     let is_system = |used: &plan::RelationUse| used.relation < FIRST_NORMAL_OID;
     let reads_system = plan.planned.uses.iter().any(is_system);
@@ -459,6 +483,7 @@ fn exec_context(
         is_recent: session.bets.is_recent && !session.routines.is_nested(),
         read_at: ReadAt::Snapshot,
         catalog: plan.catalog.clone(),
+        partitions: chosen.map(|chosen| chosen.partitions.clone()),
         types,
         params,
         statement_timestamp: session.routines.statement_timestamp,
@@ -489,6 +514,14 @@ impl VersionedPlan {
         self.tables().chain(&self.exclusive_tables).copied().collect()
     }
 
+    fn uses_temporary_tables(&self) -> bool {
+        match &self.partition_locks {
+            // A partition is temporary only if its parent is.
+            Some(locks) => locks.fixed_tables().any(|table| is_temporary(*table)),
+            None => self.tables().any(|table| is_temporary(*table)),
+        }
+    }
+
     /// Whether one of its tables takes provisional writes, which leaders do not have yet.
     fn meets_hints(&self) -> SqlResult<bool> {
         self.tables().try_fold(false, |meets, table| Ok(meets || resolves(&self.catalog, *table)?))
@@ -502,9 +535,11 @@ impl VersionedPlan {
 
     /// Where the rows are that running it looks at.
     fn read_spans(&self) -> &[Span] {
-        self.spans.get_or_init(|| {
-            let tables = self.tables().filter_map(|oid| self.catalog.table(*oid));
-            tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect()
-        })
+        self.spans.get_or_init(|| self.spans_of(self.tables()))
+    }
+
+    fn spans_of<'t>(&self, tables: impl Iterator<Item = &'t u32>) -> Box<[Span]> {
+        let tables = tables.filter_map(|oid| self.catalog.table(*oid));
+        tables.map(|table| Span::prefix(Key::table_prefix(table.id))).collect()
     }
 }

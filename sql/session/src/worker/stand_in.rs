@@ -62,6 +62,7 @@ pub(super) fn stand_in(
         is_recent: false,
         read_at: ReadAt::Snapshot,
         catalog,
+        partitions: None,
         types: Arc::new(start.types.clone()),
         params: Arc::default(),
         statement_timestamp: start.statement_timestamp,
