@@ -13,6 +13,7 @@ use super::literals::{Lifted, Literal, Reach, lift};
 use super::{cache_key, describe, is_current, versioned};
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::state::Session;
+use catalog::partition::KeySource;
 use catalog::{Catalog, TableDescriptor};
 use datum::{ColumnType, Datum, SqlType};
 use expr::ParamModifier;
@@ -191,7 +192,15 @@ fn needs_values(plan: &VersionedPlan) -> bool {
     !is_one_row(plan)
         && (predicates(plan).any(|text| text.contains('\'') || has_digit(text))
             || expressions(plan).any(|text| would_change(text) || text.contains("ARRAY["))
-            || tables(plan).any(|table| table.is_partitioned()))
+            || has_computed_partition_key(plan))
+}
+
+/// Only a constant can match one in the expression of a partition key. Parameters prune by a plain column as constants do.
+fn has_computed_partition_key(plan: &VersionedPlan) -> bool {
+    tables(plan)
+        .flat_map(|table| plan.catalog.partition_tree(table.oid))
+        .flat_map(|table| table.partition_key_parts())
+        .any(|part| matches!(part.source, KeySource::Expression(_)))
 }
 
 /// Whether a string means the same as a parameter of this type. It does not for `regclass`, for example, which names a dependency, or
