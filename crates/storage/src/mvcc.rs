@@ -25,9 +25,9 @@
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::{StorageError, StorageResult};
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
-use crate::keyspace::{SUFFIX, append_key, behind_versions, span_bounds, version_timestamp};
+use crate::keyspace::{SUFFIX, append_key, span_bounds, version_timestamp};
 use crate::lookup::{Ascending, is_gap, is_many};
-use crate::row_cache::{ABSENT, PREFETCHED_KEYS, RowCache, Ticket};
+use crate::row_cache::{ABSENT, Candidate, PREFETCHED_KEYS, RowCache, Ticket};
 use crate::span_cache::{ABSENT_KEY_COST, Fill};
 use bytes::Bytes;
 use core_domain::{Key, Span, Timestamp, TxnId, Value};
@@ -38,12 +38,6 @@ const FORMAT: u8 = 1;
 const DELETION: u8 = 0;
 const VALUE: u8 = 1;
 const HEADER: usize = 10;
-/// Versions stepped over for the cache of rows after a read of one.
-const NEIGHBOURS_MAX: usize = 128;
-/// Bytes of theirs that are copied: about a block.
-const NEIGHBOURS_BYTES_MAX: usize = 16 << 10;
-/// Of these, how many may be there already before it is not worth it.
-const PRESENT_MAX: usize = 4;
 
 /// One committed version.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +54,12 @@ pub(crate) struct StoredVersion<'v> {
     pub commit: Timestamp,
     pub start: TxnId,
     pub value: Option<&'v [u8]>,
+}
+
+impl Version {
+    pub(crate) fn borrowed(&self) -> StoredVersion<'_> {
+        StoredVersion { commit: self.commit, start: self.start, value: self.value.as_deref() }
+    }
 }
 
 impl StoredVersion<'_> {
@@ -160,8 +160,10 @@ pub struct PointReader<'a> {
     cache_use: CacheUse,
     /// A statement's single key brings neighbors into the cache. The rows of a query do so only in a popular index.
     fills_neighbours: bool,
+    /// Only one key will be read from the engine.
+    is_single: bool,
     /// Taken before the cursor was made: through an older cursor an outdated version could be cached.
-    ticket: Option<Box<Ticket>>,
+    ticket: Option<Ticket>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -195,6 +197,7 @@ impl<'a> PointReader<'a> {
             passed: false,
             cache_use: if is_many(count) { CacheUse::Read(0) } else { CacheUse::Fill },
             fills_neighbours: count == 1,
+            is_single: count == 1,
             ticket: None,
         }
     }
@@ -275,7 +278,8 @@ impl<'a> PointReader<'a> {
 
     /// Of the row named by `target`.
     fn at_through(&mut self, cache: &RowCache, at: Timestamp) -> StorageResult<Option<Version>> {
-        if let Some((newest, there_since)) = cache.get(&self.target) {
+        let place = cache.place(&self.target);
+        if let Some((newest, there_since)) = cache.get_at(place, &self.target) {
             self.count_lookup(true);
             self.top = newest.commit;
             if newest.commit > at {
@@ -300,7 +304,8 @@ impl<'a> PointReader<'a> {
         }
         let is_first = self.ticket.is_none() && matches!(self.cursor, PointCursor::One(None));
         if is_first || (self.ticket.is_none() && matches!(self.cursor, PointCursor::Many(None))) {
-            self.ticket = Some(Box::new(cache.ticket()));
+            self.ticket =
+                Some(if self.is_single { cache.ticket_for(place) } else { cache.ticket() });
             // What was read before the ticket may be outdated.
             listed = listed.and_then(|_| spans?.newest(&self.target));
         }
@@ -314,22 +319,15 @@ impl<'a> PointReader<'a> {
         };
         self.target.truncate(prefix);
         // Above what is kept lies nothing that may show later.
-        if let (Some(newest), Some(ticket), false) = (&newest, &self.ticket, self.passed) {
+        if let (Some(newest), Some(ticket), false) = (&newest, &self.ticket, self.passed)
+            && let Some(candidate) = Candidate::new(place, &self.target, newest.borrowed())
+        {
             // Many keys do not evict rows: a large join would only churn the cache.
-            let has_room = cache.has_room(&self.target);
-            if is_first || has_room {
-                cache.fill(ticket, &self.target, newest);
-            }
-            let is_worthwhile =
-                (self.fills_neighbours && is_first) || cache.is_popular(&self.target);
-            if is_worthwhile
-                && has_room
-                && cache.is_warming(&self.target)
-                && cache.has(&self.target)
+            let offered = cache.offer(ticket, candidate, is_first);
+            if offered.invites_neighbours
+                && ((self.fills_neighbours && is_first) || cache.is_popular(&self.target))
             {
-                let mut cursor = self.reader.iter(Cf::Data, IterOptions::default());
-                cursor.seek(&behind_versions(&self.target));
-                fill_neighbours(cache, ticket, &mut *cursor, &self.target, self.fates)?;
+                cache.fill_neighbours(self.reader, &self.target, self.fates)?;
             }
         }
         if let (None, Some(ticket), false, true) = (&newest, &self.ticket, self.passed, is_first) {
@@ -417,42 +415,6 @@ impl<'a> PointReader<'a> {
 pub fn has_no_versions(reader: &dyn EngineReader, span: &Span) -> StorageResult<bool> {
     let (lower, upper) = span_bounds(span);
     is_gap(reader, lower, upper)
-}
-
-/// Keeps the newest versions of the keys after the one of which `groups` are the groups: one seek for all of them, not
-/// for each. The cursor stands on that key or on the next.
-fn fill_neighbours(
-    cache: &RowCache,
-    ticket: &Ticket,
-    cursor: &mut dyn EngineIterator,
-    groups: &[u8],
-    fates: Option<&dyn Fates>,
-) -> StorageResult<()> {
-    let (mut present, mut bytes) = (0, 0);
-    let mut last = groups.to_vec();
-    for _ in 0..NEIGHBOURS_MAX {
-        if !cursor.valid() {
-            return if cursor.has_given_up() { Ok(()) } else { cursor.status() };
-        }
-        let found = cursor.key();
-        bytes += cursor.value().len();
-        if bytes > NEIGHBOURS_BYTES_MAX {
-            break;
-        }
-        let groups = &found[..found.len() - SUFFIX];
-        if groups != last {
-            last.clear();
-            last.extend_from_slice(groups);
-            if let Some(newest) = settled(fates, version_timestamp(found), cursor.value())? {
-                present += usize::from(cache.fill(ticket, &last, &newest.copied()));
-            }
-            if present == PRESENT_MAX {
-                break;
-            }
-        }
-        cursor.next();
-    }
-    Ok(())
 }
 
 /// The newest version of `key` committed at or before `at`, a deletion included.

@@ -18,7 +18,10 @@
 //! the range. It is swept before one of that range's keys is used, when it needs room, and otherwise in the background.
 
 mod erased;
+mod fill;
 mod table;
+
+pub(crate) use fill::{Candidate, Ticket};
 
 use crate::engine::{BatchOp, Cf};
 use crate::keyspace::{index_prefix, version_timestamp};
@@ -100,9 +103,6 @@ struct Shard {
 /// A key's shard, and its hash there.
 pub(crate) type Place = (usize, u32);
 
-/// Permission to keep what is read from now on, by a cursor made after it.
-pub struct Ticket([u64; SHARDS]);
-
 /// A write under way: for each operation on `Cf::Data`, what it replaces in the cache.
 pub(crate) struct Writing {
     replaced: Vec<Option<Replaced>>,
@@ -137,7 +137,11 @@ impl RowCache {
     /// The newest version under the groups of a user key (`keyspace::encode_key`), if it is known,
     /// and since when at the latest there has always been one that is no deletion.
     pub fn get(&self, key: &[u8]) -> Option<(Version, Timestamp)> {
-        let (at, hash) = self.place(key);
+        self.get_at(self.place(key), key)
+    }
+
+    /// The same for a key whose place is known.
+    pub(crate) fn get_at(&self, (at, hash): Place, key: &[u8]) -> Option<(Version, Timestamp)> {
         let mut shard = self.lock_for(at, key);
         let row = shard.rows.find(hash, key)?;
         // A needless store would take the cache line from the other cores.
@@ -158,52 +162,9 @@ impl RowCache {
         }
     }
 
-    /// To be asked for before the cursor is made whose answers are to be kept.
-    pub fn ticket(&self) -> Ticket {
-        Ticket(std::array::from_fn(|shard| self.states[shard].load(Ordering::Acquire)))
-    }
-
-    /// Whether something can be kept without dropping something else, about.
-    pub fn has_room(&self, key: &[u8]) -> bool {
-        let mut shard = self.shards[self.place(key).0].lock();
-        shard.has_room(VALUE_BYTES_MAX + 1, self.bytes_per_shard_max)
-    }
-
-    /// Whether rows that were not asked for are worth keeping. Once more is read than fits, they would only displace each other.
-    pub(crate) fn is_warming(&self, key: &[u8]) -> bool {
-        let shard = self.shards[self.place(key).0].lock();
-        !shard.has_overflowed && shard.bytes < WARMING_BYTES_MAX / SHARDS
-    }
-
-    /// Whether a fill has kept this key's row. One that was too large, or has met a write, would fare no better with its neighbors.
-    pub(crate) fn has(&self, key: &[u8]) -> bool {
-        let (at, hash) = self.place(key);
-        self.shards[at].lock().rows.find(hash, key).is_some()
-    }
-
     /// Whether so many rows of this key's index have been missed that the rest will probably be asked for too.
     pub(crate) fn is_popular(&self, key: &[u8]) -> bool {
         self.fills_of(key).is_some_and(|fills| fills.load(Ordering::Relaxed) >= POPULAR_FILLS)
-    }
-
-    /// Keeps the newest version of a key, unless something was written since the ticket. Answers
-    /// whether it was there already.
-    pub fn fill(&self, ticket: &Ticket, key: &[u8], newest: &Version) -> bool {
-        let (at, hash) = self.place(key);
-        let mut shard = self.lock_for(at, key);
-        let state = self.states[at].load(Ordering::Acquire);
-        if shard.rows.find(hash, key).is_some() {
-            return true;
-        }
-        if state.is_multiple_of(ENDED) && state == ticket.0[at] {
-            if let Some(fills) = self.fills_of(key)
-                && fills.load(Ordering::Relaxed) < POPULAR_FILLS
-            {
-                fills.fetch_add(1, Ordering::Relaxed);
-            }
-            self.insert(&mut shard, hash, key, newest, newest.commit);
-        }
-        false
     }
 
     pub(crate) fn begin(&self, ops: &[BatchOp]) -> Writing {
@@ -346,15 +307,9 @@ impl RowCache {
         version: &Version,
         there_since: Timestamp,
     ) {
-        if version.value.as_ref().is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
-            return;
+        if let Some(row) = Row::new(hash, key, version.borrowed(), there_since) {
+            shard.insert(row, self.bytes_per_shard_max);
         }
-        let Some(row) = Row::new(hash, key, version, there_since) else { return };
-        while !shard.has_room(memory(&row), self.bytes_per_shard_max) && shard.rows.len() > 0 {
-            shard.advance_hand();
-        }
-        shard.bytes += memory(&row);
-        shard.rows.insert(row);
     }
 }
 
@@ -371,6 +326,20 @@ fn erased_rows(op: &BatchOp) -> Option<Range<Bytes>> {
 }
 
 impl Shard {
+    /// Its key must not be there. Evicts rows until it fits.
+    fn insert(&mut self, row: Row, bytes_max: usize) {
+        while !self.has_room(memory(&row), bytes_max) && self.rows.len() > 0 {
+            self.advance_hand();
+        }
+        self.bytes += memory(&row);
+        self.rows.insert(row);
+    }
+
+    /// Whether rows that were not asked for are worth keeping. Once more is read than fits, they would only displace each other.
+    fn is_warming(&self) -> bool {
+        !self.has_overflowed && self.bytes < WARMING_BYTES_MAX / SHARDS
+    }
+
     fn note_erased(&mut self, ranges: &[Range<Bytes>]) {
         ranges.iter().for_each(|range| self.erased.add(range));
         if self.erased.count() > ERASED_RANGES_MAX {
@@ -427,6 +396,17 @@ mod tests {
     use crate::keyspace::{encode_key, version_key};
     use crate::mvcc::{encode_version, newest, read_at};
     use core_domain::Key;
+
+    impl RowCache {
+        fn has_room(&self, key: &[u8]) -> bool {
+            let mut shard = self.shards[self.place(key).0].lock();
+            shard.has_room(VALUE_BYTES_MAX + 1, self.bytes_per_shard_max)
+        }
+
+        fn is_warming(&self, key: &[u8]) -> bool {
+            self.shards[self.place(key).0].lock().is_warming()
+        }
+    }
 
     fn put(batch: &mut WriteBatch, key: &str, commit: u64, value: Option<&str>) {
         let stored = encode_version(TxnId(commit - 1), value.map(str::as_bytes));

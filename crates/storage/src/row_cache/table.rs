@@ -3,7 +3,8 @@
 //! A lookup mostly waits for memory: first for its slot, then for its row. Unlike a library's table, this one lets a reader of many
 //! keys prefetch both, so that the waits overlap.
 
-use crate::mvcc::Version;
+use super::VALUE_BYTES_MAX;
+use crate::mvcc::{StoredVersion, Version};
 use bytes::Bytes;
 use core_domain::{Timestamp, TxnId};
 
@@ -31,11 +32,16 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// `None` if the key is too long.
-    pub fn new(hash: u32, key: &[u8], version: &Version, there_since: Timestamp) -> Option<Self> {
-        let key_bytes = u16::try_from(key.len()).ok()?;
+    /// `None` if the key or the value is too long.
+    pub fn new(
+        hash: u32,
+        key: &[u8],
+        version: StoredVersion<'_>,
+        there_since: Timestamp,
+    ) -> Option<Self> {
+        let value = version.value.unwrap_or_default();
+        let key_bytes = u16::try_from(key.len()).ok().filter(|_| value.len() <= VALUE_BYTES_MAX)?;
         let header = [version.commit.0, there_since.0, version.start.0].map(u64::to_le_bytes);
-        let value = version.value.as_deref().unwrap_or_default();
         let bytes = [header.as_flattened(), key, value].concat().into();
         Some(Self { bytes, hash, key_bytes, is_deletion: version.value.is_none(), used: false })
     }
@@ -190,7 +196,8 @@ mod tests {
         for step in 0..5000_u32 {
             let key = (step.wrapping_mul(2_654_435_761) >> 26) as u8;
             if present.insert(key) {
-                table.insert(Row::new(hash(key), &[key], &version, Timestamp(2)).unwrap());
+                table
+                    .insert(Row::new(hash(key), &[key], version.borrowed(), Timestamp(2)).unwrap());
             } else if step % 3 == 0 {
                 assert_eq!(table.remove(hash(key), &[key]).unwrap().version(), version);
                 present.remove(&key);
