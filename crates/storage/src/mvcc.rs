@@ -25,7 +25,7 @@
 use crate::engine::{Cf, EngineIterator, EngineReader, IterOptions};
 use crate::error::{StorageError, StorageResult};
 use crate::hidden::{Fate, Fates, decode_hidden, is_hidden};
-use crate::keyspace::{SUFFIX, append_key, span_bounds, version_timestamp};
+use crate::keyspace::{SUFFIX, append_key, encoded_len, span_bounds, version_timestamp};
 use crate::lookup::{Ascending, is_gap, is_many};
 use crate::row_cache::{ABSENT, Candidate, PREFETCHED_KEYS, RowCache, Ticket};
 use crate::span_cache::{ABSENT_KEY_COST, Fill};
@@ -254,7 +254,62 @@ impl<'a> PointReader<'a> {
         self.of_target(at)
     }
 
-    /// The same for a key that is encoded already.
+    /// The same for each of `keys`, which may come in any order. The row cache is asked first. The engine then gets the other keys
+    /// in ascending order, in which its cursor steps to neighbors instead of seeking each.
+    ///
+    /// # Errors
+    /// Of the disk, or `Corruption`.
+    pub fn at_each(&mut self, keys: &[Key], at: Timestamp) -> StorageResult<Vec<Option<Version>>> {
+        let mut found = vec![None; keys.len()];
+        let mut missed: Vec<usize> = match self.row_cache().filter(|_| keys.len() > 1) {
+            Some(cache) => self.take_cached(cache, keys, at, &mut found),
+            None => (0..keys.len()).collect(),
+        };
+        missed.sort_unstable_by_key(|position| &keys[*position]);
+        if !is_many(missed.len()) && matches!(self.cursor, PointCursor::Many(None)) {
+            self.cursor = PointCursor::One(None);
+        }
+        self.is_single = missed.len() == 1;
+        for position in missed {
+            found[position] = self.at(&keys[position], at)?;
+        }
+        Ok(found)
+    }
+
+    /// Puts the versions that `cache` has into `found`, and returns the positions of the other keys.
+    fn take_cached(
+        &mut self,
+        cache: &RowCache,
+        keys: &[Key],
+        at: Timestamp,
+        found: &mut [Option<Version>],
+    ) -> Vec<usize> {
+        let (mut missed, buffer) = (Vec::new(), &mut self.target);
+        for (first, keys) in (0_usize..).step_by(PREFETCHED_KEYS).zip(keys.chunks(PREFETCHED_KEYS))
+        {
+            buffer.clear();
+            buffer.reserve(SUFFIX + keys.iter().map(|key| encoded_len(key.len())).sum::<usize>());
+            let mut encoded = [(0, 0, (0, 0)); PREFETCHED_KEYS];
+            for (key, own) in keys.iter().zip(&mut encoded) {
+                let start = buffer.len();
+                append_key(buffer, key.as_slice());
+                *own = (start, buffer.len(), cache.place(&buffer[start..]));
+            }
+            let encoded = &encoded[..keys.len()];
+            cache.prefetch(encoded.iter().map(|(_, _, place)| *place));
+            for (position, &(start, end, place)) in (first..).zip(encoded) {
+                match cache.get_at(place, &buffer[start..end]) {
+                    Some((newest, _)) if newest.commit <= at => {
+                        found[position] = (!is_absent(&newest)).then_some(newest);
+                    }
+                    Some(_) | None => missed.push(position),
+                }
+            }
+        }
+        missed
+    }
+
+    /// As [`at`](Self::at), for a key that is encoded already.
     pub(crate) fn of_groups(
         &mut self,
         groups: &[u8],
@@ -267,13 +322,15 @@ impl<'a> PointReader<'a> {
 
     fn of_target(&mut self, at: Timestamp) -> StorageResult<Option<Version>> {
         self.there_since = None;
-        if let Some(cache) = self.reader.row_cache()
-            && self.cache_use != CacheUse::None
-            && !self.has_own()
-        {
-            return self.at_through(cache, at);
+        match self.row_cache() {
+            Some(cache) => self.at_through(cache, at),
+            None => self.seek(at),
         }
-        self.seek(at)
+    }
+
+    /// `None` if this reader must not use it.
+    fn row_cache(&self) -> Option<&'a RowCache> {
+        self.reader.row_cache().filter(|_| self.cache_use != CacheUse::None && !self.has_own())
     }
 
     /// Of the row named by `target`.
@@ -285,7 +342,7 @@ impl<'a> PointReader<'a> {
             if newest.commit > at {
                 return self.seek(at);
             }
-            if newest.commit == ABSENT.commit && newest.value.is_none() {
+            if is_absent(&newest) {
                 return Ok(None);
             }
             self.there_since = Some(there_since);
@@ -406,6 +463,11 @@ impl<'a> PointReader<'a> {
     pub fn newest(&mut self, key: &Key) -> StorageResult<Option<Version>> {
         self.at(key, Timestamp::MAX)
     }
+}
+
+/// Whether an entry of the row cache stands for a key without any version.
+fn is_absent(cached: &Version) -> bool {
+    cached.commit == ABSENT.commit && cached.value.is_none()
 }
 
 /// Whether no key of `span` has any version, hidden ones and deletions included.
@@ -555,6 +617,29 @@ mod tests {
                     expected.reverse();
                     assert_eq!(rows(engine, &span, at, true), expected, "{from}..{to} at {at}");
                 }
+            }
+        });
+    }
+
+    /// The later rounds meet cached rows, cached absences and rows that are too new.
+    #[test]
+    fn keys_in_any_order_have_the_versions_of_single_reads() {
+        both(|engine| {
+            let name = |n: u64| key(&format!("row {:03}", n * 37 % 101));
+            for n in (0..101).filter(|n| n % 5 != 0) {
+                put(engine, name(n).as_slice(), 10, Some(&n.to_be_bytes()[..]));
+                if n % 3 == 0 {
+                    put(engine, name(n).as_slice(), 20, (n % 2 == 0).then_some(&b"new"[..]));
+                }
+            }
+            let uncached = engine.snapshot();
+            for (count, at) in [(0, 30), (1, 30), (7, 30), (40, 15), (120, 30), (120, 15), (120, 5)]
+            {
+                let (keys, at) = ((0..count).map(name).collect::<Vec<_>>(), Timestamp(at));
+                let expected: Vec<_> =
+                    keys.iter().map(|key| read_at(&*uncached, key, at).unwrap()).collect();
+                let found = PointReader::new(engine, keys.len()).cached().at_each(&keys, at);
+                assert_eq!(found.unwrap(), expected, "{count} keys at {at}");
             }
         });
     }

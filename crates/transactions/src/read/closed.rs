@@ -112,12 +112,8 @@ impl Reader<'_> {
                 check_keys(&descriptor, keys.iter())?;
                 let mut reader =
                     PointReader::new(self.engine(), keys.len()).cached().with(Some(&records));
-                let mut values = Vec::with_capacity(keys.len());
-                for (position, key) in keys.iter().enumerate() {
-                    reader.prefetch(keys, position);
-                    values.push(reader.at(key, *at)?.and_then(|version| version.value));
-                }
-                RangeResponse::Values(values)
+                let versions = reader.at_each(keys, *at)?.into_iter();
+                RangeResponse::Values(versions.map(|version| version?.value).collect())
             }
             RangeRequest::Scan(scan) => {
                 scan.spans.iter().try_for_each(|span| check_span(&descriptor, span))?;

@@ -83,12 +83,10 @@ impl Reader<'_> {
         };
         let reading = view.reading(at);
         let mut reader = PointReader::new(self.engine(), keys.len()).cached().with(fates(&reading));
-        let mut found = Vec::with_capacity(keys.len());
-        for (position, key) in keys.iter().enumerate() {
-            reader.prefetch(keys, position);
-            let version = reader.at(key, at)?;
-            found.push(take(concluded.newer(key, at, version.as_ref()).or(version)));
-        }
+        let versions = reader.at_each(keys, at)?.into_iter().zip(keys);
+        let found: Vec<T> = versions
+            .map(|(version, key)| take(concluded.newer(key, at, version.as_ref()).or(version)))
+            .collect();
         check_after_read(self.engine(), reading.as_ref(), keys, at)?;
         if let Some(own) = own {
             self.gate.state.lock().check_not_rolled_back(own)?;
