@@ -8,6 +8,9 @@
 //!                                e, f, g → stands on h: no, without moving
 //! ```
 //!
+//! That cursor reads a block of every level at each seek. So where the keys lie far apart, they are read by themselves, and the
+//! cursor is only tried again now and then.
+//!
 //! What a large transaction leaves when it is rolled back is a long run of deleted keys, and every seek into it would go
 //! to its end. There the keys are read by themselves again.
 
@@ -22,6 +25,9 @@ const STEPS_MAX: usize = 24;
 /// Where the targets lie far apart, those steps are wasted. There the cursor takes only a few, and all once in so many seeks.
 const FEW_STEPS: usize = 3;
 const SEEKS_BETWEEN_TRIES: usize = 8;
+/// After so many seeks in a row, the next targets are read through the filters.
+const SEEKS_IN_A_ROW_MAX: usize = 4;
+const FILTERED_TARGETS: usize = 32;
 /// Deleted keys that one step may pass: to read a key by itself costs as much.
 pub(crate) const DELETED_MAX: u64 = 64;
 
@@ -32,23 +38,50 @@ pub(crate) struct Ascending<'a> {
     cursor: Box<dyn EngineIterator + 'a>,
     /// The cursor stands on the first key that is not below it; nothing was sought yet if `None`.
     last: Option<Vec<u8>>,
-    /// The cursor is one for a single key by now.
-    is_by_key: bool,
     /// Since more than a few steps last reached a target.
     seeks: usize,
+    /// Since any steps did.
+    seeks_in_a_row: usize,
+    /// A cursor for single keys, and how many more targets go to it.
+    filtered: Option<Box<dyn EngineIterator + 'a>>,
+    filtered_left: usize,
 }
 
 impl<'a> Ascending<'a> {
     pub fn new(reader: &'a dyn EngineReader, cf: Cf) -> Self {
         let options = IterOptions { deleted_max: Some(DELETED_MAX), ..IterOptions::default() };
         let cursor = reader.iter(cf, options);
-        Self { reader, cf, cursor, last: None, is_by_key: false, seeks: 0 }
+        let (seeks, seeks_in_a_row, filtered_left) = (0, 0, 0);
+        Self {
+            reader,
+            cf,
+            cursor,
+            last: None,
+            seeks,
+            seeks_in_a_row,
+            filtered: None,
+            filtered_left,
+        }
     }
 
     /// The first stored key that is not below `target`, and its value. Perhaps none if that is of another user key.
     pub fn seek(&mut self, target: &[u8]) -> StorageResult<Option<(&[u8], &[u8])>> {
-        let ascends = !self.is_by_key && self.last.as_deref().is_some_and(|last| last <= target);
-        let is_trying = self.seeks.is_multiple_of(SEEKS_BETWEEN_TRIES);
+        if self.filtered_left == 0 && self.move_to(target) {
+            return entry_of(&*self.cursor);
+        }
+        self.filtered_left -= 1;
+        let (reader, cf) = (self.reader, self.cf);
+        let options = IterOptions { one_key: true, ..IterOptions::default() };
+        let cursor = self.filtered.get_or_insert_with(|| reader.iter(cf, options));
+        cursor.seek(target);
+        entry_of(&**cursor)
+    }
+
+    /// Moves `cursor` by steps or by a seek. False if it has given up, which it does for good.
+    fn move_to(&mut self, target: &[u8]) -> bool {
+        let ascends = self.last.as_deref().is_some_and(|last| last <= target);
+        let is_last_try = self.seeks_in_a_row + 1 == SEEKS_IN_A_ROW_MAX;
+        let is_trying = is_last_try || self.seeks.is_multiple_of(SEEKS_BETWEEN_TRIES);
         let (mut steps, steps_max) = (0, if is_trying { STEPS_MAX } else { FEW_STEPS });
         let is_before = |key: &[u8]| key < target;
         while ascends && steps < steps_max && self.cursor.position().is_some_and(is_before) {
@@ -59,22 +92,30 @@ impl<'a> Ascending<'a> {
         if !ascends || self.cursor.position().is_some_and(is_before) {
             self.cursor.seek(target);
             self.seeks += 1;
-        } else if steps > FEW_STEPS {
-            self.seeks = 0;
+            self.seeks_in_a_row += 1;
+        } else {
+            self.seeks_in_a_row = 0;
+            if steps > FEW_STEPS {
+                self.seeks = 0;
+            }
         }
         if !self.cursor.valid() && self.cursor.has_given_up() {
-            let options = IterOptions { one_key: true, ..IterOptions::default() };
-            (self.cursor, self.is_by_key) = (self.reader.iter(self.cf, options), true);
-            self.cursor.seek(target);
+            self.filtered_left = usize::MAX;
+            return false;
         }
-        let last = self.last.get_or_insert_default();
-        last.clear();
-        last.extend_from_slice(target);
-        if !self.cursor.valid() {
-            self.cursor.status()?;
-            return Ok(None);
+        // Only these families have filters that a cursor can use.
+        if self.seeks_in_a_row == SEEKS_IN_A_ROW_MAX && matches!(self.cf, Cf::Data | Cf::Txn) {
+            (self.seeks_in_a_row, self.filtered_left) = (0, FILTERED_TARGETS);
         }
-        Ok(Some((self.cursor.key(), self.cursor.value())))
+        target.clone_into(self.last.get_or_insert_default());
+        true
+    }
+}
+
+fn entry_of(cursor: &dyn EngineIterator) -> StorageResult<Option<(&[u8], &[u8])>> {
+    match cursor.entry() {
+        Some(entry) => Ok(Some(entry)),
+        None => cursor.status().map(|()| None),
     }
 }
 
@@ -150,6 +191,24 @@ mod tests {
                     assert_eq!(many.get(&[n]).unwrap(), single.get(&[n]).unwrap(), "{n}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn keys_are_found_where_they_lie_far_apart_and_then_close_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = CachedEngine::open(dir.path());
+        let key = |n: u32| crate::keyspace::txn_key(&n.to_be_bytes(), core_domain::TxnId(1));
+        for level in 0..2 {
+            let mut batch = WriteBatch::new();
+            (level..20_000).step_by(3).for_each(|n| batch.put(Cf::Txn, key(n), vec![1]));
+            engine.write(batch, false).unwrap();
+            engine.flush().unwrap();
+        }
+        let far = |from: u32| (from..from + 9000).step_by(100);
+        let mut lookup = Lookup::new(&engine, Cf::Txn, MANY);
+        for n in far(0).chain(9000..9200).chain(far(10_000)).chain(0..100) {
+            assert_eq!(lookup.get(&key(n)).unwrap().is_some(), n % 3 != 2, "{n}");
         }
     }
 
