@@ -77,6 +77,8 @@ pub fn decode_key(engine_key: &[u8]) -> StorageResult<(Key, usize)> {
 /// As [`decode_key`], appending the user key to a buffer.
 #[inline]
 pub(crate) fn decode_key_into(engine_key: &[u8], user_key: &mut Vec<u8>) -> StorageResult<usize> {
+    // A new buffer would otherwise grow several times.
+    user_key.reserve(engine_key.len());
     let mut at = 0;
     loop {
         let group = engine_key.get(at..at + GROUP + 1).ok_or_else(|| malformed(engine_key))?;

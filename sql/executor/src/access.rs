@@ -685,10 +685,10 @@ impl Cursor {
             (None, [key]) => vec![ctx.txn.get(key, self.read_at).await?],
             (None, _) => ctx.txn.multi_get(&keys, self.read_at).await?,
         };
-        for (key, value) in keys.iter().zip(&values) {
-            value.iter().for_each(|value| found.push(key.as_ref(), value));
-        }
-        let bytes: usize = values.iter().flatten().map(|value| value.len()).sum();
+        let rows = || keys.iter().zip(&values).filter_map(|(key, row)| Some((key, row.as_ref()?)));
+        let bytes: usize = rows().map(|(_, value)| value.len()).sum();
+        found.reserve(rows().count(), bytes + rows().map(|(key, _)| key.len()).sum::<usize>());
+        rows().for_each(|(key, value)| found.push(key.as_ref(), value));
         self.fetched_bytes = bytes.checked_div(found.len()).or(self.fetched_bytes);
         if !is_known {
             self.counts.requests += 1;

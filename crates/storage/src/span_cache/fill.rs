@@ -117,6 +117,9 @@ impl Walk<'_> {
         fates: Option<&dyn Fates>,
     ) -> StorageResult<Option<Page>> {
         let (mut page, cost_max) = (Page::new(span.clone()), self.cost + COST_MAX);
+        if quarters > 0 {
+            page.reserve_for_fill();
+        }
         let (mut keys, mut long_values) = (0, 0);
         self.left.clear();
         self.cursor.seek(span.start);

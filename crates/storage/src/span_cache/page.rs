@@ -143,6 +143,13 @@ impl Page {
         self.find(key).is_ok()
     }
 
+    /// Makes room for the rows of a fill. [`finish`](Self::finish) frees what they leave.
+    pub(super) fn reserve_for_fill(&mut self) {
+        self.entries.reserve_exact(keys_per_page());
+        self.heads.reserve_exact(keys_per_page());
+        self.bytes.reserve_exact(BYTES + VALUE_BYTES_MAX);
+    }
+
     /// Adds the newest version of a key that is above all others. False if the key is too long.
     pub(super) fn push(&mut self, key: &[u8], version: StoredVersion<'_>) -> bool {
         self.store(Err(self.entries.len()), key, version)
