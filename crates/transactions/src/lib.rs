@@ -75,6 +75,7 @@ pub use lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 pub use lock_table::hand_over::{HeldLocks, Holder};
 pub use lock_table::{Acquired, LockTable, TXN_EXPIRY, TXN_QUIET, Ticket, Wake};
 pub use node_state::TimestampSource;
+pub use read::scan::ScanRef;
 pub use read::try_read::KeyUse;
 pub use reclaim::{Claim, LockHolders, Reclaim};
 pub use record::{Intents, LockIntent, Outcome, WriteIntent};

@@ -7,6 +7,7 @@ mod fence;
 mod garbage;
 mod large;
 mod moves;
+mod try_read;
 mod validation;
 
 use crate::evaluator::Evaluator;

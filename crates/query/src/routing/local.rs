@@ -1,16 +1,37 @@
-//! Requests for a leader on this node: their admission, and how long a caller on the same node waits for them.
+//! Requests for a leader on this node: their admission, how long a caller on the same node waits for them, and the reads that
+//! need no request.
 
 use crate::routing::patience::ATTEMPT_MIN;
 use crate::routing::request_kinds::{has_effects, is_quick, priority, weight, written_bytes};
 use crate::routing::sender::{Attempt, Miss, RangeSender};
 use admission::wait_limit;
-use core_domain::{KvError, KvResult, RangeId};
+use core_domain::fail_points::FailPoint;
+use core_domain::{Key, KvError, KvResult, RangeId, SpansPage, Timestamp, Value};
 use replication::Leadership;
 use std::sync::Arc;
 use std::time::Instant;
-use transactions::{Group, RangeRequest};
+use transactions::{Group, RangeRequest, ScanRef};
 
 impl RangeSender {
+    /// The values of `keys` at `at`, if they are all in one range that is led here, and nothing has to be waited for.
+    pub(crate) fn try_get_many(&self, keys: &[Key], at: Timestamp) -> Option<Vec<Option<Value>>> {
+        self.evaluator.try_get_many(&self.group_to_read(keys.first()?)?, keys, at)
+    }
+
+    /// The same for the first page of `scan`.
+    pub(crate) fn try_scan(&self, scan: ScanRef<'_>) -> Option<SpansPage> {
+        self.evaluator.try_scan(&self.group_to_read(&scan.spans.first()?.start)?, scan)
+    }
+
+    /// The replica here that has `key`. Fail points hit only requests, so a simulation sends half of the reads as requests.
+    fn group_to_read(&self, key: &Key) -> Option<Arc<dyn Group>> {
+        if FailPoint::are_armed() && core_domain::random_range::<u32>(0..2) == 0 {
+            return None;
+        }
+        let group: Arc<dyn Group> = self.store.group_at(key)?;
+        Some(group)
+    }
+
     /// `asked` is when the request was made; `started`, since when a leader is looked for.
     pub(crate) async fn attempt_here(
         &self,

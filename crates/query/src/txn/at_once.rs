@@ -5,8 +5,12 @@ use super::guesses;
 use crate::routing::sender::Served;
 use crate::txn::transaction::Transaction;
 use core_domain::probes::CodeProbe;
-use core_domain::{Key, KvResult, LockMode, LockedValue, PointRead, Timestamp, TxnId, Value};
+use core_domain::{
+    Key, KvResult, LockMode, LockedValue, PointRead, ScanOptions, Span, SpansPage, Timestamp,
+    TxnId, Value,
+};
 use replication::Leadership;
+use transactions::{KeyUse, ScanRef};
 
 impl Transaction {
     /// Reads the newest rows of leaders that are trusted, and writes to its buffer.
@@ -132,6 +136,33 @@ impl Transaction {
 
     /// As a request for the committed value at `at`, if this node leads the key.
     pub(crate) fn read_at_once(&self, key: &Key, at: Timestamp) -> Option<Option<Value>> {
+        let read = || self.context.sender.try_get(key, at, KeyUse::Query);
+        Some(self.read_here(at, read)?.and_then(|(_, value)| value))
+    }
+
+    /// The same for keys that are all in one range.
+    pub(super) fn read_many_at_once(
+        &self,
+        keys: &[Key],
+        at: Timestamp,
+    ) -> Option<Vec<Option<Value>>> {
+        self.read_here(at, || self.context.sender.try_get_many(keys, at))
+    }
+
+    /// The same for a page of spans that are all in one range.
+    pub(super) fn scan_at_once(
+        &self,
+        spans: &[Span],
+        options: &ScanOptions,
+        at: Timestamp,
+    ) -> Option<SpansPage> {
+        let ScanOptions { reverse, rows_max, bytes_max, .. } = *options;
+        let scan = ScanRef { spans, at, reverse, rows_max, bytes_max, pushdown: None };
+        self.read_here(at, || self.context.sender.try_scan(scan))
+    }
+
+    /// Tries `read` at a leader on this node, unless a read at `at` needs more than the committed rows under its lease.
+    fn read_here<T>(&self, at: Timestamp, read: impl FnOnce() -> Option<T>) -> Option<T> {
         let needs_request = {
             let state = self.state.lock();
             state.near.is_some() || state.checks_reads_at(at)
@@ -139,9 +170,8 @@ impl Transaction {
         if self.bulk.get().is_some() || self.is_by_quorum() || needs_request {
             return None;
         }
-        let sender = &self.context.sender;
-        let version = sender.try_get(key, at, transactions::KeyUse::Query)?;
-        self.served(Served { node: sender.node(), ..Served::default() });
-        Some(version.and_then(|(_, value)| value))
+        let answer = read()?;
+        self.served(Served { node: self.context.sender.node(), ..Served::default() });
+        Some(answer)
     }
 }

@@ -4,6 +4,8 @@
 //! keys a, m, z   ─▶ one request to each range that has some of them, all at once
 //! spans          ─▶ a page from the first range that has rows, and what is left of the spans
 //! ```
+//!
+//! Their futures are large. So callers first try a leader on this node (`at_once.rs`), and box them if that fails.
 
 use super::{confirmed_reads, large, recent};
 use crate::routing::sender::{Served, surprise};
@@ -91,16 +93,25 @@ pub(crate) async fn read(
     left.sort_unstable_by_key(|at| &keys[*at]);
     while !left.is_empty() {
         let shares = transaction.context.sender.take_by_range(&mut left, |i| &keys[i]).await?;
-        let mut requests = Vec::with_capacity(shares.len());
+        let (mut asked, mut requests) = (Vec::new(), Vec::new());
         for (descriptor, here) in &shares {
-            let wanted = here.iter().map(|i| keys[*i].clone()).collect();
+            let wanted: Vec<Key> = here.iter().map(|i| keys[*i].clone()).collect();
+            // The caller has tried all keys together.
+            if here.len() < keys.len()
+                && let Some(found) = transaction.read_many_at_once(&wanted, at)
+            {
+                here.iter().zip(found).for_each(|(i, value)| values[*i] = value);
+                continue;
+            }
             let request = match own {
                 false => RangeRequest::Get { keys: wanted, at },
                 true => RangeRequest::OwnGet { txn: transaction.id(), keys: wanted, at },
             };
-            requests.push(ask_for_rows(transaction, descriptor, request, at));
+            asked.push(here);
+            requests.push(Box::pin(ask_for_rows(transaction, descriptor, request, at)));
         }
-        for ((_, here), answer) in shares.iter().zip(try_join_all(requests).await?) {
+        let answers = try_join_all(requests).await?;
+        for (here, answer) in asked.into_iter().zip(answers) {
             match answer {
                 Some(RangeResponse::Values(found)) => {
                     here.iter().zip(found).for_each(|(i, value)| values[*i] = value);

@@ -166,7 +166,8 @@ impl Transaction {
         // There is nothing newer in the past, and for provisional writers not here.
         let has_newer = self.options.as_of.is_none() && !self.is_provisional();
         match at {
-            ReadAt::Latest if has_newer => self.draw_snapshot().await,
+            // Boxed, because the future of every read would otherwise have room for these.
+            ReadAt::Latest if has_newer => Box::pin(self.draw_snapshot()).await,
             ReadAt::At(at) | ReadAt::Sample(at) if has_newer => Ok(at),
             ReadAt::Earlier { snapshot, .. } => Ok(snapshot),
             ReadAt::Snapshot
@@ -177,7 +178,7 @@ impl Transaction {
                 let snapshot = self.state.lock().snapshot;
                 match snapshot {
                     Some(snapshot) => Ok(snapshot),
-                    None => self.start_strong().await,
+                    None => Box::pin(self.start_strong()).await,
                 }
             }
         }

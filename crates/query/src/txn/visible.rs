@@ -8,6 +8,7 @@ use crate::txn::transaction::Transaction;
 use core_domain::{
     Key, KvResult, Pushdown, ReadAt, ScanOptions, Span, SpansPage, Timestamp, Value, WriteBuffer,
 };
+use std::borrow::Cow;
 use std::sync::Arc;
 
 pub(super) async fn read_key(
@@ -46,31 +47,46 @@ pub(super) async fn read_keys(
     let at = keys
         .first()
         .map_or(at, |first| deferred_locks::under_deferred_locks(transaction, at, first));
-    let own: Vec<Option<Option<Value>>> = {
-        let state = transaction.state.lock();
-        keys.iter().map(|key| state.buffer.get_until(key, at.own_until()).cloned()).collect()
+    let own = own_values(transaction, keys, at);
+    let foreign: Cow<'_, [Key]> = match &own {
+        None => Cow::Borrowed(keys),
+        Some(own) => {
+            keys.iter().zip(own).filter(|(_, own)| own.is_none()).map(|(k, _)| k.clone()).collect()
+        }
     };
-    let foreign: Vec<Key> =
-        keys.iter().zip(&own).filter(|(_, own)| own.is_none()).map(|(k, _)| k.clone()).collect();
-    let mut read = match foreign.is_empty() {
-        true => Vec::new(),
-        false => {
-            large::check_earlier(transaction, at, || foreign.iter().cloned().map(Span::point))?;
-            let timestamp = transaction.timestamp(at).await?;
-            let mut values = reads::read(transaction, &foreign, timestamp).await?;
-            if let Some(hints) = hints(transaction, at) {
-                for (key, value) in foreign.iter().zip(&mut values) {
-                    if let Some(hinted) = hints.get(key) {
-                        value.clone_from(hinted);
-                    }
+    let mut values = Vec::new();
+    if !foreign.is_empty() {
+        large::check_earlier(transaction, at, || foreign.iter().cloned().map(Span::point))?;
+        let timestamp = transaction.timestamp(at).await?;
+        values = match transaction.read_many_at_once(&foreign, timestamp) {
+            Some(values) => values,
+            None => Box::pin(reads::read(transaction, &foreign, timestamp)).await?,
+        };
+        if let Some(hints) = hints(transaction, at) {
+            for (key, value) in foreign.iter().zip(&mut values) {
+                if let Some(hinted) = hints.get(key) {
+                    value.clone_from(hinted);
                 }
             }
-            note_reads(transaction, at, timestamp, || foreign.into_iter().map(Span::point));
-            values
         }
+        note_reads(transaction, at, timestamp, || foreign.iter().cloned().map(Span::point));
     }
-    .into_iter();
+    let Some(own) = own else { return Ok(values) };
+    let mut read = values.into_iter();
     Ok(own.into_iter().map(|own| own.unwrap_or_else(|| read.next().flatten())).collect())
+}
+
+/// What the transaction has written to each of `keys`. `None` if it has written none of them.
+fn own_values(
+    transaction: &Transaction,
+    keys: &[Key],
+    at: ReadAt,
+) -> Option<Vec<Option<Option<Value>>>> {
+    let (state, mark) = (transaction.state.lock(), at.own_until());
+    if keys.iter().all(|key| state.buffer.get_until(key, mark).is_none()) {
+        return None;
+    }
+    Some(keys.iter().map(|key| state.buffer.get_until(key, mark).cloned()).collect())
 }
 
 pub(super) async fn read_spans(
@@ -90,7 +106,10 @@ pub(super) async fn read_spans(
     );
     let options = ScanOptions { read_at, ..options };
     let at = transaction.timestamp(options.read_at).await?;
-    let mut page = reads::read_page(transaction, spans, &options, pushdown, at).await?;
+    let mut page = match transaction.scan_at_once(spans, &options, at) {
+        Some(page) => page,
+        None => Box::pin(reads::read_page(transaction, spans, &options, pushdown, at)).await?,
+    };
     if let Some(hints) = hints(transaction, options.read_at) {
         page = hints.merge_spans(spans, &options, page, u64::MAX);
     }

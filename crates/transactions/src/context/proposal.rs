@@ -29,7 +29,7 @@ use tokio::sync::oneshot;
 pub(crate) enum Obstacle {
     /// Another entry on the same keys: wait for it, then look again.
     Flight(Arc<Flight>),
-    /// The term ended, or the range is split: look again.
+    /// The term ended, the range is split, or a scan has skipped keys that were written meanwhile: look again.
     Moved,
     /// `max_ts` is above everything that was drawn: draw, then look again.
     AheadOfOracle,

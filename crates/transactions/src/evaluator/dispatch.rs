@@ -9,11 +9,14 @@ use crate::lock::Locker;
 use crate::lock::try_lock::try_lock;
 use crate::oracle::has_other_voters;
 use crate::read::Reader;
+use crate::read::scan::ScanRef;
 use crate::read::try_read::{KeyUse, try_get};
 use crate::request::{RangeError, RangeRequest, RangeResponse};
 use crate::system::Maintainer;
 use core_domain::services::Tracker;
-use core_domain::{Generation, Key, KvError, LockMode, LockedValue, Timestamp, TxnId, WaitPolicy};
+use core_domain::{
+    Generation, Key, KvError, LockMode, LockedValue, SpansPage, Timestamp, TxnId, Value, WaitPolicy,
+};
 use std::sync::Arc;
 use storage::mvcc::Version;
 
@@ -232,6 +235,31 @@ impl Evaluator {
         try_get(&self.node, group, key, at, by).inspect(|version| {
             self.report_call(group, || facts::point_read(key, at, version.as_ref()))
         })
+    }
+
+    /// The values of `keys` at `at`, without waiting. `None`: send an ordinary request.
+    pub fn try_get_many(
+        &self,
+        group: &Arc<dyn Group>,
+        keys: &[Key],
+        at: Timestamp,
+    ) -> Option<Vec<Option<Value>>> {
+        let gate = self.node.gates.existing(group.range())?;
+        let values = Reader(&RangeContext::new(&self.node, group, &gate)).try_get_many(keys, at)?;
+        self.report_call(&**group, || {
+            (RangeRequest::Get { keys: keys.to_vec(), at }, RangeResponse::Values(values.clone()))
+        });
+        Some(values)
+    }
+
+    /// The first page of `scan`, without waiting. `None`: send an ordinary request.
+    pub fn try_scan(&self, group: &Arc<dyn Group>, scan: ScanRef<'_>) -> Option<SpansPage> {
+        let gate = self.node.gates.existing(group.range())?;
+        let page = Reader(&RangeContext::new(&self.node, group, &gate)).try_scan(scan)?;
+        self.report_call(&**group, || {
+            (RangeRequest::Scan(scan.into()), RangeResponse::Page(page.clone()))
+        });
+        Some(page)
     }
 
     /// Locks `key` in the first of `modes`, without waiting, if its newest version is `acceptable`. The second is the mode

@@ -117,7 +117,7 @@ impl Reader<'_> {
             }
             RangeRequest::Scan(scan) => {
                 scan.spans.iter().try_for_each(|span| check_span(&descriptor, span))?;
-                RangeResponse::Page(self.fill_page(scan, &[], Some(&records))?.0)
+                RangeResponse::Page(self.fill_page(scan.into(), &[], Some(&records))?.0)
             }
             RangeRequest::Changes(changes) => {
                 check_span(&descriptor, &changes.span)?;

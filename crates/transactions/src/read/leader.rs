@@ -67,7 +67,7 @@ impl Reader<'_> {
     }
 
     /// One attempt of `read_keys`.
-    fn read_versions<T>(
+    pub(super) fn read_versions<T>(
         &self,
         admission: &Admission,
         keys: &[Key],

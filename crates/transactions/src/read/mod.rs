@@ -5,7 +5,7 @@
 //! scan.rs      Scan
 //! export.rs    Export: committed versions, for backups
 //! change_list.rs  Changes: which keys a cached copy must read again
-//! try_read.rs  the synchronous path for one key
+//! try_read.rs  the synchronous path for keys and scans
 //! checks.rs    the checks that leader.rs and try_read.rs share
 //! changes.rs   whether keys have changed since a timestamp (rules 5 and 24)
 //! closed.rs    closes timestamps, and reads below them at any replica (rule 18)
@@ -17,7 +17,7 @@ mod checks;
 pub(crate) mod closed;
 mod export;
 mod leader;
-mod scan;
+pub(crate) mod scan;
 pub(crate) mod try_read;
 
 use crate::context::RangeContext;

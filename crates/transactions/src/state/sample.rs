@@ -40,6 +40,14 @@ impl Sampler {
         self.note(|| covering([key].into_iter()));
     }
 
+    pub fn note_keys(&self, keys: &[Key]) {
+        self.note(|| covering(keys.iter()));
+    }
+
+    pub fn note_spans(&self, spans: &[Span]) {
+        self.note(|| covering_spans(spans));
+    }
+
     pub fn note_request(&self, request: &RangeRequest) {
         self.note(|| span_of(request));
     }
@@ -73,9 +81,7 @@ fn span_of(request: &RangeRequest) -> Option<Span> {
         | RangeRequest::Lock { keys, .. } => covering(keys.iter()),
         RangeRequest::GetVersion { key, .. } => covering([key].into_iter()),
         RangeRequest::Scan(scan) | RangeRequest::OwnScan { scan, .. } => {
-            let (first, last) = (scan.spans.first()?, scan.spans.last()?);
-            let (low, high) = if first.start <= last.start { (first, last) } else { (last, first) };
-            Some(Span::new(low.start.as_slice().into(), high.end.as_slice().into()))
+            covering_spans(&scan.spans)
         }
         RangeRequest::Commit { writes, locked, .. }
         | RangeRequest::Prewrite { writes, locked, .. } => of_commit(writes, locked),
@@ -83,6 +89,13 @@ fn span_of(request: &RangeRequest) -> Option<Span> {
         RangeRequest::PrewriteAsync(prewrite) => of_commit(&prewrite.writes, &prewrite.locked),
         _ => None,
     }
+}
+
+/// `spans` are in scan order.
+fn covering_spans(spans: &[Span]) -> Option<Span> {
+    let (first, last) = (spans.first()?, spans.last()?);
+    let (low, high) = if first.start <= last.start { (first, last) } else { (last, first) };
+    Some(Span::new(low.start.as_slice().into(), high.end.as_slice().into()))
 }
 
 fn covering<'k>(keys: impl Iterator<Item = &'k Key> + Clone) -> Option<Span> {
