@@ -11,6 +11,9 @@ const IN_PLACE_MAX: usize = 46;
 /// The bytes, zeros, and their number. Two of these compare as their bytes do.
 type InPlace = [u8; IN_PLACE_MAX + 1];
 
+/// Where the last of its three words begins. It overlaps the one before.
+const LAST_WORD: usize = size_of::<InPlace>() - size_of::<u128>();
+
 /// Only what does not fit in place is `Shared`.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum KeyBytes {
@@ -59,14 +62,10 @@ impl Ord for KeyBytes {
         let (Self::InPlace(own), Self::InPlace(other)) = (self, other) else {
             return self.as_slice().cmp(other.as_slice());
         };
-        // The last word overlaps the one before.
-        for at in [0, 8, 16, 24, 32, size_of::<InPlace>() - 8] {
-            let word = |bytes: &InPlace| u64::from_be_bytes(std::array::from_fn(|n| bytes[at + n]));
-            if word(own) != word(other) {
-                return word(own).cmp(&word(other));
-            }
-        }
-        Ordering::Equal
+        word::<0>(own)
+            .cmp(&word::<0>(other))
+            .then_with(|| word::<16>(own).cmp(&word::<16>(other)))
+            .then_with(|| word::<LAST_WORD>(own).cmp(&word::<LAST_WORD>(other)))
     }
 }
 
@@ -80,18 +79,34 @@ impl PartialOrd for KeyBytes {
 impl Hash for KeyBytes {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.as_slice().hash(state);
+        match self {
+            Self::InPlace(bytes) => {
+                state.write_u128(word::<0>(bytes));
+                state.write_u128(word::<16>(bytes));
+                state.write_u128(word::<LAST_WORD>(bytes));
+            }
+            Self::Shared(bytes) => bytes[..].hash(state),
+        }
     }
+}
+
+/// The offset is a constant, so that this is a plain load without a check of bounds.
+#[inline(always)]
+fn word<const AT: usize>(bytes: &InPlace) -> u128 {
+    u128::from_be_bytes(*bytes[AT..].first_chunk().expect("the word lies within the array"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::hash::{BuildHasher, RandomState};
 
     #[test]
     fn keys_compare_as_their_bytes_wherever_they_lie() {
-        let mut all = vec![Vec::new()];
-        for len in [1, 7, 8, 9, 39, 40, 41, IN_PLACE_MAX - 1, IN_PLACE_MAX, IN_PLACE_MAX + 1, 80] {
+        let (mut all, hasher) = (vec![Vec::new()], RandomState::new());
+        for len in
+            [1, 8, 15, 16, 17, 31, 32, 33, IN_PLACE_MAX - 1, IN_PLACE_MAX, IN_PLACE_MAX + 1, 80]
+        {
             for (filling, last) in [(0, 0), (0, 1), (0, 255), (255, 0), (255, 255)] {
                 all.push([vec![filling; len - 1], vec![last]].concat());
             }
@@ -103,6 +118,7 @@ mod tests {
             for b in &all {
                 let other = KeyBytes::of(b.clone());
                 assert_eq!((key.cmp(&other), key == other), (a.cmp(b), a == b), "{a:?} {b:?}");
+                assert_eq!(hasher.hash_one(&key) == hasher.hash_one(&other), a == b, "{a:?} {b:?}");
             }
         }
     }
