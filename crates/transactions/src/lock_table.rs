@@ -261,6 +261,7 @@ impl LockTable {
         self.touch(txn, expires);
         let Some(holdings) = self.txns.get_mut(&txn) else { return 0 };
         holdings.keys.reserve(keys.len());
+        self.keys.reserve(keys.len());
         let grant = |key: &&Key| {
             let Entry::Vacant(free) = self.keys.entry(Key::clone(key)) else { return false };
             free.insert(KeyLocks::of(key)).holders.push((txn, mode));

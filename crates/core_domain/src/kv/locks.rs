@@ -119,6 +119,9 @@ impl LockMode {
 
     /// The weakest mode that covers both.
     pub fn and(self, other: LockMode) -> LockMode {
+        if self == other {
+            return self;
+        }
         let mut modes = Self::WEAKEST_FIRST.into_iter();
         let both = modes.find(|mode| mode.covers(self) && mode.covers(other));
         both.unwrap_or(LockMode::Exclusive)

@@ -283,6 +283,11 @@ impl Transaction {
         locked: Vec<LockedValue>,
         answers: &mut Vec<LockedValue>,
     ) -> KvResult<()> {
+        if locked.len() > 1 && mode != LockMode::Unchanged {
+            let held = &mut self.state.lock().locked;
+            // Some of the keys may be held already.
+            held.reserve(locked.len().saturating_sub(held.len()));
+        }
         for (key, locked) in keys.iter().zip(locked) {
             match self.note_lock(key, mode, locked) {
                 Ok(locked) => answers.push(locked),
