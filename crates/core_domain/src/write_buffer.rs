@@ -74,6 +74,10 @@ impl WriteBuffer {
 
     /// `None`: not written by this transaction. `Some(None)`: deleted by it.
     pub fn get(&self, key: &Key) -> Option<&BufferedWrite> {
+        // A statement mostly goes on above the keys that it has written.
+        if key > self.writes.last_key_value()?.0 {
+            return None;
+        }
         self.writes.get(key).and_then(|stack| stack.last()).map(|(_, write)| write)
     }
 
@@ -117,6 +121,11 @@ impl WriteBuffer {
     /// What a commit writes, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&Key, &BufferedWrite)> {
         self.writes.iter().filter_map(|(key, stack)| Some((key, &stack.last()?.1)))
+    }
+
+    /// As [`iter`](Self::iter), without copies.
+    pub fn into_writes(self) -> impl Iterator<Item = (Key, BufferedWrite)> {
+        self.writes.into_iter().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
     }
 
     /// Takes the writes out, in key order; savepoints keep their places.

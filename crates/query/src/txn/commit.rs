@@ -256,9 +256,9 @@ fn take_writes(
     let buffer = std::mem::take(&mut state.buffer);
     let mut locked = std::mem::take(&mut state.locked);
     let mut writes = Vec::with_capacity(buffer.len());
-    for (key, value) in buffer.iter() {
-        let seen = locked.remove(key).map(|held| held.seen);
-        writes.push(Write { key: key.clone(), value: value.clone(), seen });
+    for (key, value) in buffer.into_writes() {
+        let seen = locked.remove(&key).map(|held| held.seen);
+        writes.push(Write { key, value, seen });
     }
     let mut listed = Vec::new();
     if !writes.is_empty() || tracks_reads(transaction.options) {
