@@ -22,6 +22,11 @@ use storage::gc::Run;
 use storage::keyspace::decode_key;
 use tokio::sync::Semaphore;
 
+/// A flight on so many keys keeps them as one sorted list, instead of one entry of a map for each.
+const LISTED_KEYS_MIN: usize = 16;
+/// Each lookup searches all lists. Further flights go into the map.
+const LISTS_MAX: usize = 4;
+
 pub(crate) struct Flight {
     pub txn: TxnId,
     /// No version that this entry writes is older.
@@ -85,6 +90,8 @@ impl Flight {
 #[derive(Default)]
 pub(crate) struct Flights {
     by_key: BTreeMap<Key, Arc<Flight>>,
+    /// None of them lingers, and none of their keys is in `by_key`.
+    listed: Vec<Listed>,
     /// Parts of large transactions: what becomes visible by them, becomes so later.
     many: Vec<Many>,
     /// What becomes of large transactions: on no key, one at a time for each.
@@ -99,6 +106,20 @@ struct Covered {
     key: Key,
     flight: Arc<Flight>,
     by: Arc<Flight>,
+}
+
+struct Listed {
+    flight: Arc<Flight>,
+    /// Ascending.
+    keys: Vec<Key>,
+}
+
+impl Listed {
+    fn within(&self, span: &Span) -> impl Iterator<Item = (&Key, &Arc<Flight>)> + use<'_> {
+        let from = &self.keys[self.keys.partition_point(|key| *key < span.start)..];
+        let count = from.partition_point(|key| span.contains(key));
+        from[..count].iter().map(move |key| (key, &self.flight))
+    }
 }
 
 struct Many {
@@ -119,14 +140,27 @@ impl Many {
 
 impl Flights {
     pub fn is_empty(&self) -> bool {
-        self.by_key.is_empty() && self.many.is_empty() && self.deciding.is_empty()
+        self.by_key.is_empty()
+            && self.listed.is_empty()
+            && self.many.is_empty()
+            && self.deciding.is_empty()
     }
 
     pub fn on(&self, key: &Key) -> Option<&Arc<Flight>> {
         let one = if self.by_key.is_empty() { None } else { self.by_key.get(key) };
-        one.or_else(|| {
+        one.or_else(|| self.listed_on(key)).or_else(|| {
             self.many.iter().find(|many| many.covers(key.as_slice())).map(|many| &many.flight)
         })
+    }
+
+    fn listed_on(&self, key: &Key) -> Option<&Arc<Flight>> {
+        let found = self.listed.iter().find(|listed| listed.keys.binary_search(key).is_ok());
+        found.map(|listed| &listed.flight)
+    }
+
+    /// Those on keys, but for the parts of large transactions. One may come several times.
+    fn on_keys(&self) -> impl Iterator<Item = &Arc<Flight>> {
+        self.by_key.values().chain(self.listed.iter().map(|listed| &listed.flight))
     }
 
     /// A flight on a key of `writes`, which all lie in `span`.
@@ -181,7 +215,7 @@ impl Flights {
         let some = !self.by_key.is_empty() && !span.is_empty();
         let range =
             some.then(|| self.by_key.range::<Key, _>((Bound::Included(&span.start), upper)));
-        range.into_iter().flatten()
+        range.into_iter().flatten().chain(self.listed.iter().flat_map(move |own| own.within(span)))
     }
 
     /// A flight that writes in `span`, or decides about what was written somewhere in the range.
@@ -194,7 +228,7 @@ impl Flights {
     /// A flight anywhere in the range, of a transaction that `is_wanted`.
     pub fn of_any(&self, is_wanted: impl Fn(TxnId) -> bool) -> Option<Arc<Flight>> {
         let parts = self.many.iter().map(|many| &many.flight);
-        let mut all = self.by_key.values().chain(parts).chain(&self.deciding);
+        let mut all = self.on_keys().chain(parts).chain(&self.deciding);
         all.find(|flight| is_wanted(flight.txn)).cloned()
     }
 
@@ -205,13 +239,13 @@ impl Flights {
 
     /// Nothing in flight becomes visible below.
     pub fn lowest(&self) -> Option<Timestamp> {
-        let visible = self.by_key.values().chain(&self.deciding);
+        let visible = self.on_keys().chain(&self.deciding);
         visible.map(|flight| flight.min_commit).min()
     }
 
     /// A flight of a transaction that began before `before`.
     pub fn of_before(&self, before: Timestamp) -> Option<&Arc<Flight>> {
-        self.by_key.values().find(|flight| Timestamp(flight.txn.0) < before)
+        self.on_keys().find(|flight| Timestamp(flight.txn.0) < before)
     }
 
     /// Lets scans leap over `run`, if nothing was written to it since `moment` or is about to be.
@@ -227,27 +261,48 @@ impl Flights {
     /// # Panics
     /// If another flight is on one of the keys, but for a conclusion: evaluation must have waited for it.
     pub fn take_off<'a>(&mut self, flight: &Arc<Flight>, keys: impl Iterator<Item = &'a Key>) {
+        let is_long = keys.size_hint().0 >= LISTED_KEYS_MIN;
+        let has_list = is_long && !flight.lingers() && self.listed.len() < LISTS_MAX;
+        let mut list = Vec::with_capacity(if has_list { keys.size_hint().0 } else { 0 });
+        let txn = flight.txn;
         for key in keys {
             self.dead.wrote(key);
-            let other = self.by_key.insert(key.clone(), flight.clone());
-            if let Some(other) = other.filter(|other| !Arc::ptr_eq(other, flight)) {
-                let (txn, of) = (flight.txn, other.txn);
+            if let Some(other) = self.listed_on(key) {
+                let of = other.txn;
+                assert!(
+                    Arc::ptr_eq(other, flight),
+                    "rule 1: {key} is in flight for {of} and {txn}"
+                );
+            } else if has_list && !self.by_key.contains_key(key) {
+                list.push(key.clone());
+            } else if let Some(other) = self.by_key.insert(key.clone(), flight.clone())
+                && !Arc::ptr_eq(&other, flight)
+            {
+                let of = other.txn;
                 assert!(other.lingers(), "rule 1: {key} is in flight for {of} and {txn}");
                 self.covered.push(Covered { key: key.clone(), flight: other, by: flight.clone() });
             }
         }
+        if !list.is_empty() {
+            // This sort merges the runs that are in order, as the writes of a commit are.
+            list.sort();
+            self.listed.push(Listed { flight: flight.clone(), keys: list });
+        }
     }
 
+    /// `keys` are all that it took off on.
     pub fn land<'a>(&mut self, flight: &Arc<Flight>, keys: impl Iterator<Item = &'a Key>) {
         for key in keys {
             self.dead.wrote(key);
             // After a loss of leadership the key may be in flight for somebody else.
-            if let Entry::Occupied(on) = self.by_key.entry(key.clone())
+            if !self.by_key.is_empty()
+                && let Entry::Occupied(on) = self.by_key.entry(key.clone())
                 && Arc::ptr_eq(on.get(), flight)
             {
                 on.remove();
             }
         }
+        self.listed.retain(|listed| !Arc::ptr_eq(&listed.flight, flight));
         // What it was evaluated on top of may be under way still, if that came to nothing.
         for covered in self.covered.extract_if(.., |covered| Arc::ptr_eq(&covered.by, flight)) {
             if !covered.flight.landed.is_closed() {
@@ -265,7 +320,7 @@ impl Flights {
     pub fn all(&self) -> Vec<Arc<Flight>> {
         let parts = self.many.iter().map(|many| &many.flight);
         let of_large = parts.chain(&self.deciding);
-        let mut all: Vec<Arc<Flight>> = self.by_key.values().chain(of_large).cloned().collect();
+        let mut all: Vec<Arc<Flight>> = self.on_keys().chain(of_large).cloned().collect();
         all.sort_by_key(Arc::as_ptr);
         all.dedup_by(|a, b| Arc::ptr_eq(a, b));
         all
@@ -277,8 +332,53 @@ impl Flights {
         for flight in std::mem::take(&mut self.by_key).into_values() {
             flight.landed.close();
         }
+        std::mem::take(&mut self.listed).iter().for_each(|listed| listed.flight.landed.close());
         std::mem::take(&mut self.many).iter().for_each(|many| many.flight.landed.close());
         std::mem::take(&mut self.deciding).iter().for_each(|flight| flight.landed.close());
         std::mem::take(&mut self.covered).iter().for_each(|covered| covered.flight.landed.close());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(n: usize) -> Key {
+        Key::from(&n.to_be_bytes()[..])
+    }
+
+    /// Every tenth key from `first` on, in descending order, and one of them twice.
+    fn keys(first: usize) -> Vec<Key> {
+        (0..LISTED_KEYS_MIN).rev().chain([3]).map(|n| key(first + 10 * n)).collect()
+    }
+
+    #[test]
+    fn flights_on_many_keys_are_found_in_a_list_as_in_the_map() {
+        let mut flights = Flights::default();
+        let all: Vec<_> =
+            (0..LISTS_MAX + 2).map(|n| Flight::new(TxnId(n as u64), Timestamp(50))).collect();
+        for (first, flight) in all.iter().enumerate() {
+            flights.take_off(flight, keys(first).iter());
+        }
+        assert_eq!(flights.all().len(), all.len());
+        for (first, flight) in all.iter().enumerate() {
+            let (own, txn) = (key(first + 30), Some(flight.txn));
+            let under = |span: Span| flights.under(&span, Timestamp(50)).map(|met| met.txn);
+            assert_eq!(flights.on(&own).map(|met| met.txn), txn);
+            assert_eq!(under(Span::point(own.clone())), txn);
+            assert_eq!(under(Span::new(key(29), own.clone())), None);
+            assert_eq!(flights.lowest(), Some(Timestamp(50)));
+            flights.land(flight, keys(first).iter());
+            assert!(flights.on(&own).is_none());
+        }
+        assert!(flights.is_empty());
+    }
+
+    #[test]
+    #[should_panic(expected = "rule 1")]
+    fn a_listed_key_takes_no_second_flight() {
+        let mut flights = Flights::default();
+        flights.take_off(&Flight::new(TxnId(1), Timestamp(50)), keys(0).iter());
+        flights.take_off(&Flight::new(TxnId(2), Timestamp(60)), [key(20)].iter());
     }
 }
