@@ -17,8 +17,9 @@
 
 use core_domain::{Key, PackedWrites, Span, Timestamp};
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use storage::gc::Run;
-use storage::keyspace::{append_key, encode_key, span_bounds};
+use storage::keyspace::{decode_key, span_bounds};
 
 /// Fewer deleted keys are stepped over.
 pub(crate) const DEAD_KEYS_MIN: u64 = 64;
@@ -30,9 +31,10 @@ const WRITTEN_MAX: usize = 512;
 #[derive(Default)]
 pub(crate) struct DeadRuns {
     watching: bool,
-    runs: VecDeque<Run>,
-    /// Encoded keys, the last ones of those that `count` has counted.
-    written: VecDeque<Vec<u8>>,
+    /// Each with its bounds as user keys, so that no written key has to be encoded.
+    runs: VecDeque<(Run, RangeInclusive<Key>)>,
+    /// The last keys of those that `count` has counted.
+    written: VecDeque<Key>,
     count: u64,
 }
 
@@ -47,7 +49,8 @@ impl DeadRuns {
         let (lower, upper) = span_bounds(&Span::new(low.start.clone(), high.end.clone()));
         let is_within =
             |run: &&Run| lower <= run.end && upper.as_ref().is_none_or(|upper| run.start < *upper);
-        self.runs.iter().filter(|run| run.newest <= at).filter(is_within).cloned().collect()
+        let runs = self.runs.iter().map(|(run, _)| run);
+        runs.filter(|run| run.newest <= at).filter(is_within).cloned().collect()
     }
 
     /// To be asked before the cursor is pinned; `None` while the range is not watched.
@@ -63,12 +66,11 @@ impl DeadRuns {
         if !self.watching {
             return;
         }
-        let is_full = self.written.len() == WRITTEN_MAX;
-        let mut encoded = is_full.then(|| self.written.pop_front()).flatten().unwrap_or_default();
-        encoded.clear();
-        append_key(&mut encoded, key.as_ref());
-        self.runs.retain(|run| !is_in(run, &encoded));
-        self.written.push_back(encoded);
+        if self.written.len() == WRITTEN_MAX {
+            self.written.pop_front();
+        }
+        self.runs.retain(|(_, keys)| !keys.contains(key));
+        self.written.push_back(key.clone());
         self.count += 1;
     }
 
@@ -78,8 +80,8 @@ impl DeadRuns {
         if writes.len() <= WRITTEN_MAX {
             return writes.iter().for_each(|write| self.wrote(&write.key.into()));
         }
-        let (first, last) = (encode_key(first), encode_key(last));
-        self.runs.retain(|run| run.end < first || last < run.start);
+        let (first, last) = (Key::from(first), Key::from(last));
+        self.runs.retain(|(_, keys)| *keys.end() < first || last < *keys.start());
         self.written.clear();
         self.count += 1;
     }
@@ -88,23 +90,23 @@ impl DeadRuns {
     /// reading: an intent that was decided in between is now a version that was leapt over.
     pub fn is_untouched(&self, run: &Run, moment: u64) -> bool {
         let since = usize::try_from(self.count - moment).unwrap_or(usize::MAX);
-        since <= self.written.len()
-            && !self.written.iter().rev().take(since).any(|key| is_in(run, key))
+        let is_missed = |keys: RangeInclusive<Key>| {
+            !self.written.iter().rev().take(since).any(|key| keys.contains(key))
+        };
+        since == 0 || (since <= self.written.len() && keys_of(run).is_some_and(is_missed))
     }
 
     /// Remembers `run`, unless something may have been written to it since `moment`.
     pub fn record(&mut self, run: Run, moment: u64) {
-        if !self.is_untouched(&run, moment) {
-            return;
-        }
+        let Some(keys) = keys_of(&run).filter(|_| self.is_untouched(&run, moment)) else { return };
         // What it contains at the same moment or later is of no more use.
-        self.runs.retain(|old| {
+        self.runs.retain(|(old, _)| {
             !(run.newest <= old.newest && run.start <= old.start && old.end <= run.end)
         });
         if self.runs.len() == RUNS_MAX {
             self.runs.pop_front();
         }
-        self.runs.push_back(run);
+        self.runs.push_back((run, keys));
     }
 
     /// Nothing is known any more, also not to those who asked for a moment before.
@@ -113,13 +115,15 @@ impl DeadRuns {
     }
 }
 
-fn is_in(run: &Run, encoded: &[u8]) -> bool {
-    run.start.as_slice() <= encoded && encoded <= run.end.as_slice()
+/// `None` if a bound is malformed.
+fn keys_of(run: &Run) -> Option<RangeInclusive<Key>> {
+    Some(decode_key(&run.start).ok()?.0..=decode_key(&run.end).ok()?.0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use storage::keyspace::encode_key;
 
     fn key(n: u8) -> Key {
         Key::from(vec![n])
