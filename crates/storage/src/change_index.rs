@@ -10,6 +10,7 @@
 //! not be sealed in time. A key is listed before it is written.
 
 mod filter;
+mod span_log;
 
 pub use filter::RecentWrites;
 
@@ -23,6 +24,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Span, Timestamp};
 use filter::WriteFilter;
 use parking_lot::Mutex;
+use span_log::{SpanLog, shared_bytes};
 use std::sync::Arc;
 
 /// Pending spans are sealed in the background from this size on.
@@ -48,7 +50,7 @@ pub struct ChangeIndex {
 
 #[derive(Default)]
 struct Pending {
-    spans: Spans,
+    spans: SpanLog,
     /// No version that was written before the engine was opened lies above it. `None` until it is known.
     opened_at: Option<Timestamp>,
     /// Versions at or below it may have been forgotten.
@@ -109,7 +111,7 @@ impl ChangeIndex {
         if after < pending.opened_at?.max(pending.floor) {
             return None;
         }
-        if pending.spans.entries.iter().any(|entry| entry.newest <= upto) {
+        if pending.spans.oldest().is_some_and(|oldest| oldest <= upto) {
             let spans = std::mem::take(&mut pending.spans);
             drop(pending);
             seal(&mut generations, spans);
@@ -187,14 +189,16 @@ impl Pending {
             self.spans.push(first, last, at);
         }
         if self.spans.bytes() > PENDING_BYTES_MAX {
-            self.floor = self.floor.max(std::mem::take(&mut self.spans).newest);
+            self.floor = self.floor.max(std::mem::take(&mut self.spans).newest());
         }
     }
 }
 
-fn seal(generations: &mut Vec<Arc<Spans>>, spans: Spans) {
+fn seal(generations: &mut Vec<Arc<Spans>>, log: SpanLog) {
+    let spans = log.expand();
     // Overlapping entries are joined. Beside the span of a load, each later write to one key would list that whole span.
-    let (keys, wide): (Vec<_>, Vec<_>) = spans.iter().partition(|(first, last, _)| first == last);
+    let mut keys: Vec<_> = spans.iter().collect();
+    let wide: Vec<_> = keys.extract_if(.., |(first, last, _)| first != last).collect();
     for listed in [wide, keys].into_iter().filter(|listed| !listed.is_empty()) {
         let mut newer = Spans::sorted(listed, usize::MAX);
         // Every reload of the catalog seals a few keys. That must not merge the oldest generations each time.
@@ -261,6 +265,11 @@ impl Changed {
 type Listed<'a> = (&'a [u8], &'a [u8], Timestamp);
 
 impl Spans {
+    fn with_capacity(count: usize, key_bytes: usize) -> Self {
+        let (keys, entries) = (Vec::with_capacity(key_bytes), Vec::with_capacity(count));
+        Self { keys, entries, ..Self::default() }
+    }
+
     /// Sorts `listed`, joins the spans that overlap, and then the closest neighbours until `count_max` are left.
     fn sorted(mut listed: Vec<Listed<'_>>, count_max: usize) -> Self {
         // This sort merges the runs that are in order, as the keys of a commit are.
@@ -272,10 +281,11 @@ impl Spans {
             let limit = *closeness.select_nth_unstable(count_max - 1).1;
             listed.dedup_by(|next, kept| shared_bits(kept.1, next.0) >= limit && join(next, kept));
         }
-        let mut spans = Self::default();
+        let key_bytes = listed
+            .iter()
+            .map(|(first, last, _)| first.len() + if first == last { 0 } else { last.len() });
+        let mut spans = Self::with_capacity(listed.len(), key_bytes.sum());
         listed.into_iter().for_each(|(first, last, newest)| spans.push(first, last, newest));
-        spans.keys.shrink_to_fit();
-        spans.entries.shrink_to_fit();
         spans
     }
 
@@ -316,7 +326,7 @@ fn join<'a>(next: &Listed<'a>, kept: &mut Listed<'a>) -> bool {
 }
 
 fn shared_bits(a: &[u8], b: &[u8]) -> usize {
-    let bytes = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    let bytes = shared_bytes(a, b);
     8 * bytes + a.get(bytes).zip(b.get(bytes)).map_or(0, |(a, b)| (a ^ b).leading_zeros() as usize)
 }
 
