@@ -48,7 +48,7 @@ pub(crate) const ABSENT: Version =
     Version { commit: Timestamp::ZERO, start: TxnId(0), value: None };
 
 /// From this many operations on, a batch closes every shard once instead of one for each row.
-const LARGE_BATCH_OPS: usize = 4 * SHARDS;
+const LARGE_BATCH_OPS: usize = SHARDS;
 
 /// So many lookups wait for memory at the same time.
 pub(crate) const PREFETCHED_KEYS: usize = 16;
@@ -177,15 +177,21 @@ impl RowCache {
         for ops in ops.chunks(PREFETCHED_KEYS) {
             let keys = ops.iter().filter_map(BatchOp::row_key);
             if ops.len() > 2 {
-                self.prefetch(keys.clone().map(|key| self.place(key)));
+                self.prefetch(
+                    keys.clone().filter(|key| self.may_have(key)).map(|key| self.place(key)),
+                );
             }
             for key in keys {
+                if everywhere && !self.may_have(key) {
+                    replaced.push(None);
+                    continue;
+                }
                 let (at, hash) = self.place(key);
                 let mut shard = self.lock_for(at, key);
                 if !everywhere {
                     self.states[at].fetch_add(BEGUN, Ordering::AcqRel);
                 }
-                replaced.push(shard.remove(hash, key));
+                replaced.push(if self.may_have(key) { shard.remove(hash, key) } else { None });
             }
         }
         Writing { replaced, everywhere }
@@ -199,8 +205,7 @@ impl RowCache {
         keys: impl Iterator<Item = Vec<u8>>,
     ) -> Writing {
         self.close_all(&[]);
-        let fills = self.fills_of(first).filter(|_| index_prefix(first) == index_prefix(last));
-        if fills.is_none_or(|fills| fills.load(Ordering::Relaxed) > 0) {
+        if index_prefix(first) != index_prefix(last) || self.may_have(first) {
             for key in keys {
                 let (at, hash) = self.place(&key);
                 self.lock_for(at, &key).remove(hash, &key);
@@ -218,6 +223,11 @@ impl RowCache {
         }
     }
 
+    /// False if no read has ever cached a row of this key's index. That is certain only while the key's shard is closed or locked.
+    fn may_have(&self, key: &[u8]) -> bool {
+        self.fills_of(key).is_none_or(|fills| fills.load(Ordering::Relaxed) > 0)
+    }
+
     fn fills_of(&self, key: &[u8]) -> Option<&AtomicU16> {
         Some(&self.fills[self.hasher.hash_one(index_prefix(key)?) as usize % INDEX_COUNTERS])
     }
@@ -230,11 +240,17 @@ impl RowCache {
         let mut replaced = replaced.into_iter();
         for op in ops {
             let Some(key) = op.row_key() else { continue };
-            let before = replaced.next().flatten();
+            let (before, may_have) = (replaced.next().flatten(), self.may_have(key));
+            if everywhere && !may_have {
+                continue;
+            }
             let (at, hash) = self.place(key);
             let mut shard = self.lock_for(at, key);
             if !everywhere {
                 self.states[at].fetch_add(ENDED - BEGUN, Ordering::AcqRel);
+            }
+            if !may_have {
+                continue;
             }
             // The same key twice in a batch: which is newer is not worth finding out.
             shard.remove(hash, key);
@@ -487,6 +503,27 @@ mod tests {
             engine.write(batch, false).unwrap();
             assert_eq!(cached(), Some(version(10, "x")));
             assert_eq!(read_at(&engine, &key, Timestamp(9)).unwrap(), None);
+        }
+    }
+
+    #[test]
+    fn writes_pass_an_index_only_until_one_of_its_rows_is_cached() {
+        for others in [0, LARGE_BATCH_OPS] {
+            let engine = CachedEngine::new(crate::CrashEngine::new());
+            let name = "the only row of one index";
+            let write = |commit| {
+                let mut batch = WriteBatch::new();
+                (0..others)
+                    .for_each(|n| put(&mut batch, &format!("another index {n}"), commit, None));
+                put(&mut batch, name, commit, Some("x"));
+                engine.write(batch, false).unwrap();
+            };
+            let cached = || engine.row_cache().unwrap().get(&encode_key(name.as_bytes()));
+            write(10);
+            assert_eq!(cached(), None);
+            newest(&engine, &Key::from(name.as_bytes())).unwrap();
+            write(20);
+            assert_eq!(cached().map(|hit| hit.0), Some(version(20, "x")));
         }
     }
 
