@@ -158,7 +158,8 @@ impl Page {
     /// A version has been written. False if the page must be dropped.
     pub(super) fn apply(&mut self, key: &[u8], version: StoredVersion<'_>) -> bool {
         *self.unread_writes.get_mut() += 1;
-        let found = self.find(key);
+        let is_appended = self.entries.last().is_some_and(|last| self.key(last) < key);
+        let found = if is_appended { Err(self.entries.len()) } else { self.find(key) };
         match found {
             _ if *self.unread_writes.get_mut() > UNREAD_WRITES_MAX => false,
             Ok(position) if version.commit < self.entries[position].commit => true,

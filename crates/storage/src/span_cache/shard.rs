@@ -6,6 +6,7 @@ use crate::keyspace::{SUFFIX, behind_versions, has_suffix, version_timestamp};
 use crate::mvcc::{StoredVersion, settled};
 use core_domain::Timestamp;
 use std::collections::BTreeMap;
+use std::iter::Peekable;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -125,16 +126,18 @@ impl Shard {
         if !is_cached && self.filling.is_none() {
             return;
         }
-        for op in ops {
-            let Some(change) = Change::of(op) else { continue };
-            if let Some(Filling { gap, log }) = &mut self.filling
+        let mut filling = self.filling.take();
+        self.apply(ops.filter_map(|op| {
+            let change = Change::of(op)?;
+            if let Some(Filling { gap, log }) = &mut filling
                 && touches(change.bounds(), &(&*gap.start..&*gap.end))
             {
                 log.take_if(|log| log.len() == LOGGED_OPS_MAX);
                 log.iter_mut().for_each(|log| log.push(op.clone()));
             }
-            self.apply(change);
-        }
+            Some(change)
+        }));
+        self.filling = filling;
     }
 
     /// Returns the gap between the pages of `index` that `fill` is in. `None` if it is in none, or another fill is under way.
@@ -161,7 +164,7 @@ impl Shard {
         let start = Groups::from(page.span().start);
         self.insert(page);
         // The page may have some of them already, which does no harm.
-        log.iter().filter_map(Change::of).for_each(|change| self.apply(change));
+        self.apply(log.iter().filter_map(Change::of));
         self.merge_around(&start);
     }
 
@@ -187,21 +190,30 @@ impl Shard {
         Some(self.pages.range::<[u8], _>((Bound::Unbounded, start)).next_back()?.1)
     }
 
-    fn apply(&mut self, change: Change<'_>) {
-        match change {
-            Change::Version(key, version) => self.apply_version(key, version),
-            // Without an entry, the key's newest version is a deletion. That goes only with all older ones (rule 16).
-            Change::Removal(key) if self.page_at(key).is_none_or(|page| !page.lists(key)) => {}
-            Change::Hidden(key) | Change::Removal(key) => {
-                if let Some(page) = self.page_at(key).cloned() {
-                    self.remove(page.span().start);
+    fn apply<'o>(&mut self, changes: impl Iterator<Item = Change<'o>>) {
+        let mut changes = changes.peekable();
+        while let Some(change) = changes.next() {
+            match change {
+                Change::Version(key, version) => self.apply_versions(key, version, &mut changes),
+                // Without an entry, the key's newest version is a deletion. That goes only with all older ones (rule 16).
+                Change::Removal(key) if self.page_at(key).is_none_or(|page| !page.lists(key)) => {}
+                Change::Hidden(key) | Change::Removal(key) => {
+                    if let Some(page) = self.page_at(key).cloned() {
+                        self.remove(page.span().start);
+                    }
                 }
+                Change::Span(span) => self.drop_span(span),
             }
-            Change::Span(span) => self.drop_span(span),
         }
     }
 
-    fn apply_version(&mut self, key: &[u8], version: StoredVersion<'_>) {
+    /// Applies a version, and those at the start of `rest` that go to the same page.
+    fn apply_versions<'o>(
+        &mut self,
+        mut key: &'o [u8],
+        mut version: StoredVersion<'o>,
+        rest: &mut Peekable<impl Iterator<Item = Change<'o>>>,
+    ) {
         let mut below = self.pages.range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
         let Some((start, page)) = below.next_back().filter(|(_, page)| key < page.span().end)
         else {
@@ -209,12 +221,22 @@ impl Shard {
         };
         self.bytes -= page.memory();
         let page = Arc::make_mut(page);
-        let stays = page.apply(key, version);
+        let (mut stays, mut has_deleted) = (page.apply(key, version), version.value.is_none());
+        while stays
+            && !page.is_at_least(8)
+            && let Some(&Change::Version(next_key, next_version)) = rest.peek()
+            && touches((next_key, next_key), &page.span())
+        {
+            rest.next();
+            (key, version) = (next_key, next_version);
+            stays = page.apply(key, version);
+            has_deleted |= version.value.is_none();
+        }
         let upper = (stays && page.is_at_least(8)).then(|| page.split());
         self.bytes += page.memory();
         // Of a page that only tells INSERTs that their keys are free, only the half that they write to is of use.
         let is_lower_half_useless = !page.was_scanned() && page.span().end <= key;
-        let has_shrunk = version.value.is_none() && !page.is_at_least(1);
+        let has_shrunk = has_deleted && !page.is_at_least(1);
         if !stays || is_lower_half_useless {
             let start = start.clone();
             self.remove(&start);
