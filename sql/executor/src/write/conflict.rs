@@ -189,7 +189,8 @@ impl<'a> Ground<'a> {
         places: &[&'p Placed],
         shown_at: ReadAt,
     ) -> SqlResult<Vec<&'p Placed>> {
-        let keys: Vec<Key> = places.iter().flat_map(|place| self.arbiters(place)).collect();
+        let keys: Vec<Key> =
+            places.iter().flat_map(|place| self.arbiters(place)).cloned().collect();
         let values = self.writer.ctx.txn.multi_get(&keys, shown_at).await?;
         let shown = keys.into_iter().zip(values).collect();
         let mut found = Vec::with_capacity(places.len());
@@ -247,6 +248,9 @@ impl<'a> Ground<'a> {
         let rows = places.iter().filter_map(|(_, row)| Some(row.as_ref()?.row.clone())).collect();
         let mut newer = self.meet(rows, wait).await?;
         let mut aside = Vec::new();
+        let to_keep = self.met.len().saturating_sub(self.kept.len());
+        self.kept.reserve(to_keep);
+        self.occupied.reserve(to_keep);
         for (place, row) in places {
             let Some(Obstacle { row, .. }) = row else { continue };
             match self.compare(place, row)? {
@@ -277,7 +281,7 @@ impl<'a> Ground<'a> {
         for place in free {
             match self.in_the_way(place, &claimed)? {
                 Some(_) => late.push(place),
-                None => claims.extend(exclusive_keys(code, [place])),
+                None => claims.extend(place.unique_keys(code).cloned()),
             }
         }
         if !late.is_empty() {
@@ -300,7 +304,7 @@ impl<'a> Ground<'a> {
         let mut earlier = Vec::new();
         for (place, shown) in places {
             let count = shown.as_ref().map_or(0, |shown| shown.arbiter);
-            earlier.extend(self.arbiters(place).into_iter().take(count));
+            earlier.extend(self.arbiters(place).take(count).cloned());
         }
         if earlier.is_empty() {
             return Ok(false);
@@ -366,7 +370,8 @@ impl<'a> Ground<'a> {
     /// only holds that row is not waited for.
     async fn claim(&self, free: &[&Placed], wait: WaitPolicy) -> SqlResult<Occupied> {
         let keys = exclusive_keys(&self.writer.code, free.iter().copied());
-        let arbiters: Vec<Key> = free.iter().flat_map(|place| self.arbiters(place)).collect();
+        let arbiters: Vec<Key> =
+            free.iter().flat_map(|place| self.arbiters(place)).cloned().collect();
         if arbiters.len() == keys.len() && (keys.len() <= 1 || wait == WaitPolicy::NoWait) {
             return self.writer.claim(keys, wait).await;
         }
@@ -406,13 +411,13 @@ impl<'a> Ground<'a> {
     }
 
     /// Where a row would be in the way as the clause has it.
-    fn arbiters(&self, place: &Placed) -> Vec<Key> {
+    fn arbiters<'s>(&'s self, place: &'s Placed) -> impl Iterator<Item = &'s Key> {
         let code = &self.writer.code;
         let row = (!code.row_keys.is_hidden() && self.covers(ROWS_INDEX)).then_some(&place.key);
         let entries = code.indexes.iter().zip(&place.entries);
-        let entries = entries.filter(|(index, _)| self.covers(index.index.id));
+        let entries = entries.filter(move |(index, _)| self.covers(index.index.id));
         let entries = entries.filter_map(|(_, entry)| entry.as_ref().filter(|e| e.exclusive));
-        row.into_iter().chain(entries.map(|entry| &entry.key)).cloned().collect()
+        row.into_iter().chain(entries.map(|entry| &entry.key))
     }
 
     fn covers(&self, index: IndexId) -> bool {
@@ -422,7 +427,7 @@ impl<'a> Ground<'a> {
     /// What `occupied` has in the way of `place`.
     fn in_the_way(&self, place: &Placed, occupied: &Occupied) -> SqlResult<Option<Obstacle>> {
         let code = &self.writer.code;
-        for (arbiter, key) in self.arbiters(place).iter().enumerate() {
+        for (arbiter, key) in self.arbiters(place).enumerate() {
             if let Some(value) = occupied.get(key) {
                 return Ok(Some(Obstacle { row: code.row_key(key, value)?, arbiter }));
             }
@@ -449,6 +454,7 @@ impl<'a> Ground<'a> {
             ConflictAction::Update { changes_key, .. } => changing(changes_key),
         };
         let locked = ctx.txn.claim(&rows, mode, wait).await?;
+        self.met.reserve(rows.len());
         for (key, locked) in rows.into_iter().zip(locked) {
             match locked {
                 LockedValue::Locked { value: Some(value), committed_at, .. } => {
@@ -491,7 +497,7 @@ impl<'a> Ground<'a> {
 
     /// Whether `place` can be written to.
     fn holds(&self, place: &Placed) -> bool {
-        exclusive_keys(&self.writer.code, [place]).iter().all(|key| self.occupied.knows(key))
+        place.unique_keys(&self.writer.code).all(|key| self.occupied.knows(key))
     }
 
     /// DO UPDATE; `None` if its WHERE or a trigger says no.

@@ -51,7 +51,14 @@ impl FromIterator<(Key, Option<Value>)> for Occupied {
 
 impl Occupied {
     pub fn extend(&mut self, other: Occupied) {
-        self.0.extend(other.0);
+        match self.0.capacity() {
+            0 => *self = other,
+            _ => self.0.extend(other.0),
+        }
+    }
+
+    pub fn reserve(&mut self, keys: usize) {
+        self.0.reserve(keys);
     }
 
     pub fn forget(&mut self, key: &Key) {
@@ -190,6 +197,7 @@ impl Writer<'_> {
         let ctx = self.ctx;
         let locked = ctx.txn.claim(&keys, LockMode::Exclusive, wait).await?;
         let mut freed = Vec::new();
+        occupied.reserve(keys.len());
         for (key, locked) in keys.into_iter().zip(locked) {
             let LockedValue::Locked { value, committed_at, .. } = locked else {
                 return Err(lock_refused());
