@@ -186,7 +186,9 @@ impl Effects {
         let rules = Rules { checks: &[], generated: &[] };
         let mut modifier = Modifier::new(ctx, root.clone(), rules, &[TriggerEvent::Delete], self);
         modifier.begin().await?;
-        let rows = children.lock(found, LockMode::Exclusive, usize::MAX, ctx).await?;
+        let wanted = modifier.read_by_delete(children.code);
+        let rows =
+            children.lock_decoding(found, LockMode::Exclusive, usize::MAX, wanted, ctx).await?;
         let rows = rows.into_iter().map(|(found, _, externals)| Doomed {
             key: found.key,
             row: routing::convert(found.row, children.code, root),

@@ -162,12 +162,29 @@ impl<'a> Children<'a> {
     /// newest versions. No row comes to refer to a parent that is locked.
     pub async fn lock(
         &self,
-        mut found: Vec<Found>,
+        found: Vec<Found>,
         mode: LockMode,
         enough: usize,
         ctx: &ExecContext,
     ) -> SqlResult<Vec<(Found, Lineage, Externals)>> {
-        let mut locked = Vec::new();
+        self.lock_decoding(found, mode, enough, None, ctx).await
+    }
+
+    /// As [`lock`](Self::lock). With `wanted`, only those columns and the constraint's are decoded, and the others are NULL.
+    pub async fn lock_decoding(
+        &self,
+        mut found: Vec<Found>,
+        mode: LockMode,
+        enough: usize,
+        mut wanted: Option<Vec<usize>>,
+        ctx: &ExecContext,
+    ) -> SqlResult<Vec<(Found, Lineage, Externals)>> {
+        if let Some(wanted) = &mut wanted {
+            wanted.extend_from_slice(self.columns);
+            wanted.sort_unstable();
+            wanted.dedup();
+        }
+        let mut locked = Vec::with_capacity(enough.min(found.len()));
         loop {
             let mut has_moved = false;
             for some in found.chunks(enough.min(found.len()).max(1)) {
@@ -176,7 +193,10 @@ impl<'a> Children<'a> {
                 for (key, answer) in keys.into_iter().zip(answers) {
                     match answer {
                         LockedValue::Locked { value: Some(value), .. } => {
-                            let mut row = self.code.decode_all(&value)?;
+                            let mut row = match &wanted {
+                                Some(wanted) => self.code.decode(&value, wanted)?,
+                                None => self.code.decode_all(&value)?,
+                            };
                             ctx.values_at(ReadAt::Latest)
                                 .fetch_row(&mut row, || self.needs())
                                 .await?;

@@ -12,6 +12,7 @@ use crate::execution::ExecContext;
 use crate::statistics::activity::Changes;
 use crate::table_code::{IndexCode, TableCode};
 use catalog::keys::IndexEntry;
+use catalog::publication::Action;
 use catalog::rows::{Externals, Lineage, externals_of};
 use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, LockMode, PackedRows, ReadAt, SavepointKind, Value};
@@ -458,6 +459,19 @@ impl<'a> Writer<'a> {
         }
         rows.iter().try_for_each(|doomed| self.log(Some(&doomed.row), None))?;
         self.delete_unlogged(rows, effects).await
+    }
+
+    /// The columns that [`delete`](Self::delete) reads for index entries and foreign keys. `None`: it may read any.
+    pub(super) fn read_by_delete(&self) -> Option<Vec<usize>> {
+        let is_unlogged = matches!(self.log_of(Action::Delete), Ok(None));
+        if !is_unlogged || self.ctx.is_provisional || self.read_at_mark.is_some() {
+            return None;
+        }
+        let code = &self.code;
+        let indexes = code.indexes.iter().chain(&code.inverted);
+        let mut columns: Vec<usize> = indexes.flat_map(IndexCode::columns).collect();
+        columns.extend(code.table.key_ordinals());
+        columns.iter().all(|at| *at < code.width()).then_some(columns)
     }
 
     async fn delete_unlogged(&self, rows: &[Doomed], effects: &mut Effects) -> SqlResult<()> {

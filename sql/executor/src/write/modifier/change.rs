@@ -34,6 +34,11 @@ impl<'a> Modifier<'a> {
         Ok(rows.len())
     }
 
+    /// The columns that [`delete`](Self::delete) reads of the rows of `leaf`. `None`: it may read any.
+    pub(in crate::write) fn read_by_delete(&self, leaf: &Arc<TableCode>) -> Option<Vec<usize>> {
+        if self.is_plain() { self.writer(leaf).read_by_delete() } else { None }
+    }
+
     async fn delete_from_leaf(
         &mut self,
         leaf: &Arc<TableCode>,
