@@ -88,25 +88,41 @@ pub fn encode(
 
 /// Reads one value from the front of `input` and moves it on.
 pub fn decode(ty: &ColumnType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> Result<Datum> {
-    let null = if nulls_first { NULL_FIRST } else { NULL_LAST };
-    let damaged = || damaged(&ty.ty);
-    let (marker, rest) = input.split_first().ok_or_else(damaged)?;
-    if *marker == null {
-        *input = rest;
+    let Some(mut reader) = read_marker(&ty.ty, desc, nulls_first, input)? else {
         return Ok(Datum::Null);
-    }
-    if *marker != VALUE {
-        return Err(damaged());
-    }
-    let mut reader = Reader { rest, flip: if desc { 0xff } else { 0 } };
-    let datum = decode_value(&ty.ty, &mut reader).ok_or_else(damaged)?;
+    };
+    let Some(datum) = decode_value(&ty.ty, &mut reader) else { return Err(damaged(&ty.ty)) };
     *input = reader.rest;
-    refit(datum, ty)
+    if ty.typmod < 0 { Ok(datum) } else { refit(datum, ty) }
 }
 
-/// Moves `input` past one value.
+/// Moves `input` past one value. It may not notice that the value is damaged.
 pub fn skip(ty: &SqlType, desc: bool, nulls_first: bool, input: &mut &[u8]) -> Result<()> {
-    decode(&ColumnType::plain(ty.clone()), desc, nulls_first, input).map(|_| ())
+    if let Some(mut reader) = read_marker(ty, desc, nulls_first, input)? {
+        skip_value(ty, &mut reader).ok_or_else(|| damaged(ty))?;
+        *input = reader.rest;
+    }
+    Ok(())
+}
+
+/// Returns a reader of the payload. For NULL, it moves `input` past the marker instead.
+#[inline]
+fn read_marker<'a>(
+    ty: &SqlType,
+    desc: bool,
+    nulls_first: bool,
+    input: &mut &'a [u8],
+) -> Result<Option<Reader<'a>>> {
+    let null = if nulls_first { NULL_FIRST } else { NULL_LAST };
+    let bytes: &'a [u8] = input;
+    match bytes.split_first() {
+        Some((&VALUE, rest)) => Ok(Some(Reader { rest, flip: if desc { 0xff } else { 0 } })),
+        Some((&marker, rest)) if marker == null => {
+            *input = rest;
+            Ok(None)
+        }
+        _ => Err(damaged(ty)),
+    }
 }
 
 /// Whether a type can be a key column at all.
@@ -263,9 +279,10 @@ fn push_i64(v: i64, out: &mut Vec<u8>) {
 }
 
 fn push_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    for &byte in bytes {
-        out.push(byte);
-        if byte == 0 {
+    out.reserve(bytes.len() + 2);
+    for piece in bytes.split_inclusive(|byte| *byte == 0) {
+        out.extend_from_slice(piece);
+        if piece.last() == Some(&0) {
             out.push(0xff);
         }
     }
@@ -361,9 +378,47 @@ impl Reader<'_> {
         }
     }
 
+    /// As [`bytes`](Self::bytes), without a copy.
+    fn skip_bytes(&mut self) -> Option<()> {
+        loop {
+            let zero = self.rest.iter().position(|byte| *byte == self.flip)?;
+            self.rest = &self.rest[zero + 1..];
+            match self.byte()? {
+                0xff => {}
+                1 => return Some(()),
+                _ => return None,
+            }
+        }
+    }
+
     fn text(&mut self) -> Option<Datum> {
+        let rest = self.rest;
+        // An ascending text without escapes is stored as it is.
+        if self.flip == 0
+            && let Some(end) = rest.iter().position(|byte| *byte == 0)
+            && rest.get(end + 1) == Some(&1)
+        {
+            self.rest = &rest[end + 2..];
+            return std::str::from_utf8(&rest[..end]).ok().map(Datum::text);
+        }
         String::from_utf8(self.bytes()?).ok().map(Datum::from)
     }
+}
+
+/// The common types of key columns are not decoded.
+fn skip_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<()> {
+    let width: usize = match ty {
+        SqlType::Int2 => 2,
+        SqlType::Int4 | SqlType::Date => 4,
+        SqlType::Int8 | SqlType::Timestamp | SqlType::Timestamptz => 8,
+        SqlType::Uuid => 16,
+        SqlType::Text | SqlType::Varchar | SqlType::Bpchar | SqlType::Bytea => {
+            return r.skip_bytes();
+        }
+        _ => return decode_value(ty, r).map(drop),
+    };
+    r.rest = r.rest.get(width..)?;
+    Some(())
 }
 
 fn decode_value(ty: &SqlType, r: &mut Reader<'_>) -> Option<Datum> {

@@ -206,6 +206,36 @@ fn key_bytes_are_golden() {
 }
 
 #[test]
+fn skipping_a_value_ends_where_decoding_it_does() {
+    let values = [
+        (SqlType::Int2, "-1"),
+        (SqlType::Int4, "0"),
+        (SqlType::Int4, "NULL"),
+        (SqlType::Int8, "7"),
+        (SqlType::Date, "2020-01-01"),
+        (SqlType::Timestamp, "2020-01-01 10:00"),
+        (SqlType::Uuid, "00000000-0001-00ff-0000-000000000001"),
+        (SqlType::Text, ""),
+        (SqlType::Text, "é\u{1}"),
+        (SqlType::Bytea, "\\x000100ffff00"),
+        (SqlType::Numeric, "-1.5"),
+    ];
+    for (ty, value) in values {
+        let column = ColumnType::plain(ty.clone());
+        let datum = parse(&column, value);
+        for desc in [false, true] {
+            let own = key(&ty, &datum, desc, desc);
+            let bytes = [&own[..], &[0, 1]].concat();
+            let (mut skipped, mut decoded) = (&bytes[..], &bytes[..]);
+            skip(&ty, desc, desc, &mut skipped).unwrap();
+            assert_eq!(decode(&column, desc, desc, &mut decoded).unwrap(), datum);
+            assert_eq!([skipped, decoded], [&bytes[own.len()..]; 2], "{value}");
+            assert!(skip(&ty, desc, desc, &mut &own[..own.len() - 1]).is_err(), "{value}");
+        }
+    }
+}
+
+#[test]
 fn modifiers_restore_what_keys_drop() {
     let back = |ty: ColumnType, value: &str| {
         let bytes = key(&ty.ty, &parse(&ty, value), false, false);
