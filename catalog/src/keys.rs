@@ -409,7 +409,8 @@ impl IndexKeys {
         // In a descending column, large values come first.
         let (first, last) = if column.descending { (upper, lower) } else { (lower, upper) };
         let at = |datum: &Datum| {
-            let mut buf = prefix.as_slice().to_vec();
+            let mut buf = self.buffer(1, prefix.len());
+            buf.extend_from_slice(prefix.as_slice());
             column.encode(datum, &mut buf).map(|()| Key::from(buf))
         };
         let start = match first {

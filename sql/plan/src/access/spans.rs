@@ -46,26 +46,25 @@ impl KeyValues<'_> {
 
     /// Adds the keys of a range that `is_unique`, in any order and perhaps repeated.
     pub fn points(&self, range: &KeyRange, out: &mut Vec<Key>) -> Result<()> {
-        for values in self.prefixes(range)? {
-            out.push(self.keys.prefix_of(&values).map_err(unencodable)?);
-        }
-        Ok(())
+        self.each_prefix(range, &mut |values| {
+            out.push(self.keys.prefix_of(values).map_err(unencodable)?);
+            Ok(())
+        })
     }
 
     /// Adds the spans of a range, in any order and perhaps repeated: see [`merge`].
     pub fn spans(&self, range: &KeyRange, out: &mut Vec<Span>) -> Result<()> {
-        'prefixes: for prefix in self.prefixes(range)? {
-            self.eval.charge_for(&prefix)?;
-            let mut span = self.keys.span(&prefix, None).map_err(unencodable)?;
+        self.each_prefix(range, &mut |prefix| {
+            self.eval.charge_for(prefix)?;
+            let mut span = self.keys.span(prefix, None).map_err(unencodable)?;
             for bound in &range.bounds {
-                let within = self.bound(&prefix, bound)?.and_then(|own| own.intersect(&span));
-                let Some(within) = within.filter(|span| !span.is_empty()) else {
-                    continue 'prefixes;
-                };
+                let within = self.bound(prefix, bound)?.and_then(|own| own.intersect(&span));
+                let Some(within) = within.filter(|span| !span.is_empty()) else { return Ok(()) };
                 span = within;
             }
             out.push(span);
-        }
+            Ok(())
+        })?;
         if let Some(KeyPart::Skip(common)) = range.prefix.first() {
             self.gaps(common, out)?;
         }
@@ -85,45 +84,63 @@ impl KeyValues<'_> {
         Ok(())
     }
 
-    /// Every combination of the leading columns' values.
-    fn prefixes(&self, range: &KeyRange) -> Result<Vec<Vec<Datum>>> {
-        let mut prefixes = vec![Vec::with_capacity(range.prefix.len())];
+    /// Calls `visit` with every combination of the leading columns' values.
+    fn each_prefix(
+        &self,
+        range: &KeyRange,
+        visit: &mut dyn FnMut(&[Datum]) -> Result<()>,
+    ) -> Result<()> {
+        let mut prefix = Vec::with_capacity(range.prefix.len());
+        let mut lists: Vec<(usize, Vec<Datum>)> = Vec::new();
         for (at, part) in range.prefix.iter().enumerate() {
+            let exact = |values: Vec<Datum>| -> Vec<Datum> {
+                values.into_iter().filter_map(|value| self.exact(at, value)).collect()
+            };
             let values = match part {
                 KeyPart::IsNull => {
-                    prefixes.iter_mut().for_each(|prefix| prefix.push(Datum::Null));
-                    continue;
-                }
-                KeyPart::Skip(common) => {
-                    prefixes = common.iter().map(|value| vec![value.clone()]).collect();
+                    prefix.push(Datum::Null);
                     continue;
                 }
                 KeyPart::Equal(expr) => {
                     let Some(value) = self.exact(at, expr.eval(self.row, self.eval)?) else {
-                        return Ok(Vec::new());
+                        return Ok(());
                     };
-                    prefixes.iter_mut().for_each(|prefix| prefix.push(value.clone()));
+                    prefix.push(value);
                     continue;
                 }
+                KeyPart::Skip(common) => common.to_vec(),
                 KeyPart::OneOf(exprs) => {
                     let values = exprs.iter().map(|expr| expr.eval(self.row, self.eval));
-                    values.collect::<Result<Vec<Datum>>>()?
+                    exact(values.collect::<Result<Vec<Datum>>>()?)
                 }
                 KeyPart::AnyOf(array) => match array.eval(self.row, self.eval)? {
-                    Datum::Array(array) => array.items.clone(),
+                    Datum::Array(array) => exact(array.items.clone()),
                     _ => Vec::new(),
                 },
             };
-            let mut longer = Vec::with_capacity(prefixes.len() * values.len());
-            for value in values.into_iter().filter_map(|value| self.exact(at, value)) {
-                self.eval.charge_for(std::slice::from_ref(&value))?;
-                let extended =
-                    |prefix: &Vec<Datum>| [prefix, std::slice::from_ref(&value)].concat();
-                longer.extend(prefixes.iter().map(extended));
-            }
-            prefixes = longer;
+            prefix.push(Datum::Null);
+            lists.push((at, values));
         }
-        Ok(prefixes)
+        if lists.iter().any(|(_, values)| values.is_empty()) {
+            return Ok(());
+        }
+        self.combine(&mut prefix, &lists, visit)
+    }
+
+    /// Puts each combination of the values of `lists` at their positions in `prefix`, and calls `visit` with it.
+    fn combine(
+        &self,
+        prefix: &mut [Datum],
+        lists: &[(usize, Vec<Datum>)],
+        visit: &mut dyn FnMut(&[Datum]) -> Result<()>,
+    ) -> Result<()> {
+        let Some(((at, values), others)) = lists.split_first() else { return visit(prefix) };
+        for value in values {
+            self.eval.charge_for(std::slice::from_ref(value))?;
+            prefix[*at] = value.clone();
+            self.combine(prefix, others, visit)?;
+        }
+        Ok(())
     }
 
     fn exact(&self, column: usize, value: Datum) -> Option<Datum> {
