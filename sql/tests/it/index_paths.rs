@@ -219,6 +219,23 @@ async fn a_cursor_prefers_a_plan_that_starts_early() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forward_cursor_reads_later_rows_at_its_snapshot() {
+    let (_db, mut c) = with_table().await;
+    let query =
+        "select id, note from t where day between '2020-01-11' and '2021-01-01' order by day";
+    run(&mut c, &format!("begin; declare c no scroll cursor for {query}")).await;
+    assert_eq!(run(&mut c, "fetch 1 from c").await.lines().next(), Some("10|n10"));
+    c.expect(&[
+        ("update t set note = 'new' where id = 300", "UPDATE 1"),
+        ("move 289 in c", "MOVE 289"),
+    ])
+    .await;
+    assert_eq!(run(&mut c, "fetch 1 from c").await.lines().next(), Some("300|n300"));
+    c.expect(&[("move all in c", "MOVE 66")]).await;
+    run(&mut c, "commit").await;
+}
+
 /// Returns whether the execution uses the index, after comparing its answer with that of a scan.
 async fn uses(c: &mut Client, index: &str, arguments: &str) -> bool {
     let sql = format!("execute q ({arguments})");

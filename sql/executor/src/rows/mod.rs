@@ -69,7 +69,8 @@ use crate::execution::{ALL, Demand, ExecContext, Input, QueryContext};
 use crate::stream::{RowSource, RowStream};
 use crate::suspended::Resumable;
 use async_trait::async_trait;
-use plan::physical::Node;
+use plan::physical::{Node, Op};
+use plan::stack::with_stack;
 use plan::{QueryPlan, Rel};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
@@ -95,12 +96,24 @@ pub async fn execute(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<Row
     Ok(RowStream::ready(rows).keeping(kept))
 }
 
-/// Runs a cursor's query, which locks no rows, with a plan that gives its first rows early.
+/// Runs a cursor's query, which locks no rows, with a plan that gives its first rows early. The caller takes `first_rows` at once.
 ///
 /// # Errors
 /// As [`execute`].
-pub async fn stream_to_cursor(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
-    stream(&planning::plan_for_cursor(&query.rel, &query.plans, ctx)?, ctx).await
+pub async fn stream_to_cursor(
+    query: &QueryPlan,
+    ctx: &Arc<ExecContext>,
+    first_rows: usize,
+) -> SqlResult<RowStream> {
+    let node = planning::plan_for_cursor(&query.rel, &query.plans, ctx)?;
+    // A scan uses the column cache only if it is first asked for a whole batch.
+    let asks_for_few = first_rows < READY_ROWS_MAX && !scans_whole_table(&node);
+    start(&node, ctx, if asks_for_few { first_rows } else { ALL }).await
+}
+
+fn scans_whole_table(node: &Node) -> bool {
+    matches!(&node.op, Op::Read(read) if read.access.is_whole_table())
+        || with_stack(|| node.inputs().into_iter().any(|input| scans_whole_table(input)))
 }
 
 /// Runs a plan; beyond the first, rows come as they are asked for.
@@ -108,14 +121,19 @@ pub async fn stream_to_cursor(query: &QueryPlan, ctx: &Arc<ExecContext>) -> SqlR
 /// # Errors
 /// As [`execute`].
 pub async fn stream(node: &Arc<Node>, ctx: &Arc<ExecContext>) -> SqlResult<RowStream> {
+    start(node, ctx, ALL).await
+}
+
+/// Reads the first rows of a plan, in batches of up to `wanted`.
+async fn start(node: &Arc<Node>, ctx: &Arc<ExecContext>, wanted: usize) -> SqlResult<RowStream> {
     let context = QueryContext::new(ctx.clone());
     let mut input = match distribution::may_place(node, &context) {
         true => Input::open(&ctx.vectorized().place(node, &context).await, Demand::All),
         false => Input::open(node, Demand::All),
     };
     let (mut first, mut bytes) = (Vec::new(), 0);
-    while first.len() < READY_ROWS_MAX && bytes < READY_BYTES_MAX {
-        let Some(mut rows) = input.next(&context, ALL).await? else {
+    while first.len() < wanted.min(READY_ROWS_MAX) && bytes < READY_BYTES_MAX {
+        let Some(mut rows) = input.next(&context, wanted).await? else {
             return Ok(RowStream::ready(first));
         };
         bytes += rows.iter().map(|row| row_bytes(row)).sum::<usize>();

@@ -36,6 +36,8 @@ use syntax::options::FetchDirection;
 const ROWS_MAX: usize = 10_000_000;
 /// A larger result is not in memory as a whole, unless it has to be.
 const SMALL_ROWS_MAX: usize = 1000;
+/// The same for a NO SCROLL cursor without HOLD, which gains little from being in memory.
+const FORWARD_ROWS_MAX: usize = 64;
 const BATCH_ROWS: usize = 10_000;
 
 pub(crate) enum Found {
@@ -119,12 +121,16 @@ impl Found {
         }
         let apart = apart(server, cursor, &ctx).await?;
         let is_apart = apart.is_some();
-        let rows_max = if is_apart { SMALL_ROWS_MAX } else { ROWS_MAX };
+        let rows_max = match (is_apart, scroll || cursor.hold) {
+            (false, _) => ROWS_MAX,
+            (true, true) => SMALL_ROWS_MAX,
+            (true, false) => FORWARD_ROWS_MAX,
+        };
         let ctx = apart.unwrap_or(ctx);
         let mut kept = Kept::new();
         let produced = match plan {
             Plan::Query(query) if is_apart && !query.locks_rows => {
-                Produced::Stream(stream_to_cursor(query, &ctx).await?)
+                Produced::Stream(stream_to_cursor(query, &ctx, rows_max).await?)
             }
             _ => run_rows(plan, cursor.query.tag, &ctx).await?,
         };
