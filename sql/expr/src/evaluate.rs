@@ -11,6 +11,7 @@ use crate::work::{STEP, weight_of};
 use datum::{ArrayDim, ArrayValue, Datum, SqlType};
 use metering::ALLOWANCE;
 use sql_error::SqlError;
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 /// Levels of integer operators that are computed at once. After a NULL or an error, each level tries again.
@@ -170,6 +171,12 @@ fn call(func: &BoundFunction, args: &[Expr], row: &[Datum], ctx: &EvalContext<'_
             {
                 return ctx.charge(STEP).map(|()| op.datum(value));
             }
+            if let Some(comparison) = func.def.0.plain_comparison
+                && func.order.is_none()
+                && let Some((order, weight)) = compare_leaves([a, b], row, ctx)
+            {
+                return ctx.charge(STEP + weight).map(|()| Datum::Bool(comparison.holds(order)));
+            }
             call_with(func, &[operand(a, row, ctx)?, operand(b, row, ctx)?], ctx)
         }
         [a, b, c] => {
@@ -202,6 +209,22 @@ fn nested_integer(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>, depth: u32)
     let Expr::Call { func, args, .. } = expr else { return None };
     let [a, b] = &args[..] else { return None };
     compute(func.def.0.integer_op?, [a, b], row, ctx, depth)
+}
+
+/// The order of two operands, and the bytes compared. `None` unless both are leaves with values.
+fn compare_leaves(
+    [a, b]: [&Expr; 2],
+    row: &[Datum],
+    ctx: &EvalContext<'_>,
+) -> Option<(Ordering, usize)> {
+    Some(match (leaf(a, row, ctx)?, leaf(b, row, ctx)?) {
+        (Datum::Text(a), Datum::Text(b)) => (a.as_bytes().cmp(b.as_bytes()), a.len().min(b.len())),
+        (Datum::Date(a), Datum::Date(b)) => (a.cmp(b), 0),
+        (Datum::Timestamp(a), Datum::Timestamp(b))
+        | (Datum::Timestamptz(a), Datum::Timestamptz(b)) => (a.cmp(b), 0),
+        (Datum::Uuid(a), Datum::Uuid(b)) => (a.cmp(b), 0),
+        _ => return None,
+    })
 }
 
 #[inline(always)]

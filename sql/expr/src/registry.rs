@@ -206,6 +206,16 @@ impl Registry {
             (&def.args[..], &def.returns)
         {
             def.integer_op = crate::tree::IntegerOp::of(name, [a, b], result);
+            let is_plain = a == b
+                && matches!(
+                    a,
+                    SqlType::Text
+                        | SqlType::Date
+                        | SqlType::Timestamp
+                        | SqlType::Timestamptz
+                        | SqlType::Uuid
+                );
+            def.plain_comparison = crate::tree::Comparison::from_symbol(name).filter(|_| is_plain);
         }
         let list = self.operators.entry(name).or_default();
         list.push(def);
@@ -243,6 +253,7 @@ impl Registry {
             reads_session: self.reads_session,
             kind,
             integer_op: None,
+            plain_comparison: None,
             since: Since::ALWAYS,
             oid: 0,
         }

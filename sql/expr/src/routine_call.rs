@@ -129,6 +129,7 @@ static STAND_INS: LazyLock<Vec<FunctionDef>> = LazyLock::new(|| {
                 reads_session: true,
                 kind: kind.clone(),
                 integer_op: None,
+                plain_comparison: None,
                 since: datum::Since::ALWAYS,
                 oid: 0,
             }));

@@ -139,6 +139,8 @@ pub struct FunctionDef {
     pub reads_session: bool,
     pub kind: FunctionKind,
     pub integer_op: Option<IntegerOp>,
+    /// Set if evaluation may compare the two arguments in place, without calling the kernel.
+    pub plain_comparison: Option<Comparison>,
     pub since: Since,
     /// The same in every release; above PostgreSQL's own.
     pub oid: u32,
