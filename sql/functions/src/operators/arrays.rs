@@ -9,6 +9,9 @@ use sql_error::SqlError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+/// If one array has no more items, comparing all pairs is quicker than building a hash table.
+const UNHASHED_ITEMS_MAX: usize = 4;
+
 pub(super) fn register(r: &mut Registry) {
     r.operator_as("anycompatiblearray || anycompatiblearray anycompatiblearray", false, concat);
     r.operator_as("anycompatiblearray || anycompatible anycompatiblearray", false, append);
@@ -23,19 +26,23 @@ pub(super) fn register(r: &mut Registry) {
         Ok(Datum::Bool(contains(array(args, 1)?, array(args, 0)?)))
     });
     r.operator("anyarray && anyarray bool", |args, _| {
-        let left = set(array(args, 0)?);
-        Ok(Datum::Bool(array(args, 1)?.items.iter().any(|item| left.contains(item))))
+        let right = &array(args, 1)?.items;
+        Ok(Datum::Bool(right.iter().any(membership(array(args, 0)?, right.len()))))
     });
 }
 
-/// Nulls are contained in nothing.
-fn set(array: &ArrayValue) -> HashSet<&Datum> {
-    array.items.iter().filter(|item| !item.is_null()).collect()
+/// A test for being an item of `array`, which will be made up to `lookups` times. Nulls are contained in nothing.
+fn membership(array: &ArrayValue, lookups: usize) -> impl Fn(&Datum) -> bool {
+    let set: Option<HashSet<&Datum>> = (array.len().min(lookups) > UNHASHED_ITEMS_MAX)
+        .then(|| array.items.iter().filter(|item| !item.is_null()).collect());
+    move |item: &Datum| match &set {
+        Some(set) => set.contains(item),
+        None => !item.is_null() && array.items.contains(item),
+    }
 }
 
 fn contains(whole: &ArrayValue, part: &ArrayValue) -> bool {
-    let whole = set(whole);
-    part.items.iter().all(|item| whole.contains(item))
+    part.items.iter().all(membership(whole, part.len()))
 }
 
 fn incompatible() -> SqlError {
