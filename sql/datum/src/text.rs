@@ -456,11 +456,14 @@ fn parse_uuid(input: &str) -> Result<[u8; 16]> {
 }
 
 fn format_uuid(uuid: &[u8; 16], out: &mut String) {
-    for (at, part) in [0..4, 4..6, 6..8, 8..10, 10..16].into_iter().enumerate() {
+    let mut buffer = [0; 32];
+    let digits: &str = faster_hex::hex_encode(&uuid[..], &mut buffer[..])
+        .expect("each byte has room for two digits");
+    for (at, part) in [0..8, 8..12, 12..16, 16..20, 20..32].into_iter().enumerate() {
         if at > 0 {
             out.push('-');
         }
-        push_hex(&uuid[part], out);
+        out.push_str(&digits[part]);
     }
 }
 

@@ -226,13 +226,28 @@ fn chrono_utc(utc_micros: i64) -> NaiveDateTime {
 
 /// `+02`, `-03:30`, `+01:02:03`.
 pub fn offset_text(seconds: i32) -> String {
-    let sign = if seconds < 0 { '-' } else { '+' };
+    let mut text = String::new();
+    push_offset(seconds, &mut text);
+    text
+}
+
+/// Appends the [`offset_text`].
+pub(crate) fn push_offset(seconds: i32, out: &mut String) {
+    let mut push = |mark: char, number: u32| {
+        out.push(mark);
+        if number >= 100 {
+            out.push_str(&(number / 100).to_string());
+        }
+        out.extend([number / 10 % 10, number % 10].map(|digit| char::from(b'0' + digit as u8)));
+    };
     let s = seconds.unsigned_abs();
     let (hours, minutes, rest) = (s / 3600, s / 60 % 60, s % 60);
-    match (minutes, rest) {
-        (0, 0) => format!("{sign}{hours:02}"),
-        (_, 0) => format!("{sign}{hours:02}:{minutes:02}"),
-        _ => format!("{sign}{hours:02}:{minutes:02}:{rest:02}"),
+    push(if seconds < 0 { '-' } else { '+' }, hours);
+    if minutes != 0 || rest != 0 {
+        push(':', minutes);
+    }
+    if rest != 0 {
+        push(':', rest);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{DATE_INFINITY, DATE_NEG_INFINITY, TIMESTAMP_INFINITY, TIMESTAMP_NEG_INFINITY};
 use crate::calendar::{Civil, Fields, civil_from_days, day_of_week};
 use crate::interval::MICROS_PER_DAY;
-use crate::zone::offset_text;
+use crate::zone::push_offset;
 use crate::{DateOrder, DateStyleFormat, TypeContext};
 use std::fmt::Write as _;
 
@@ -46,24 +46,29 @@ pub fn format_date(days: i32, ctx: &TypeContext, out: &mut String) {
 }
 
 pub fn format_timestamp(micros: i64, ctx: &TypeContext, out: &mut String) {
-    format_with_zone(micros, None, ctx, out);
+    format_with_zone(micros, &|_| {}, ctx, out);
 }
 
 pub fn format_timestamptz(utc_micros: i64, ctx: &TypeContext, out: &mut String) {
     if matches!(utc_micros, TIMESTAMP_INFINITY | TIMESTAMP_NEG_INFINITY) {
-        return format_with_zone(utc_micros, None, ctx, out);
+        return format_timestamp(utc_micros, ctx, out);
     }
     if ctx.date_style.format == DateStyleFormat::Iso {
         let offset = ctx.timezone.offset_at_utc(utc_micros);
         let local = utc_micros.saturating_add(i64::from(offset) * 1_000_000);
-        return format_with_zone(local, Some(&offset_text(offset)), ctx, out);
+        return format_with_zone(local, &|out| push_offset(offset, out), ctx, out);
     }
     let zone = ctx.timezone.at_utc(utc_micros);
     let local = utc_micros.saturating_add(i64::from(zone.offset) * 1_000_000);
-    format_with_zone(local, Some(&format!(" {}", zone.abbreviation)), ctx, out);
+    format_with_zone(local, &|out| out.push_str(&format!(" {}", zone.abbreviation)), ctx, out);
 }
 
-fn format_with_zone(local: i64, zone: Option<&str>, ctx: &TypeContext, out: &mut String) {
+fn format_with_zone(
+    local: i64,
+    push_zone: &dyn Fn(&mut String),
+    ctx: &TypeContext,
+    out: &mut String,
+) {
     match local {
         TIMESTAMP_INFINITY => return out.push_str("infinity"),
         TIMESTAMP_NEG_INFINITY => return out.push_str("-infinity"),
@@ -86,9 +91,7 @@ fn format_with_zone(local: i64, zone: Option<&str>, ctx: &TypeContext, out: &mut
         out.push(' ');
         push_time(fields.time_of_day(), out);
     }
-    if let Some(zone) = zone {
-        out.push_str(zone);
-    }
+    push_zone(out);
     push_era(fields.year, out);
 }
 
@@ -99,7 +102,7 @@ pub fn format_time(micros: i64, out: &mut String) {
 /// `offset` in seconds east.
 pub fn format_timetz(micros: i64, offset: i32, out: &mut String) {
     push_time(micros, out);
-    out.push_str(&offset_text(offset));
+    push_offset(offset, out);
 }
 
 fn push_date(civil: Civil, ctx: &TypeContext, out: &mut String) {
@@ -156,7 +159,12 @@ pub(super) fn push_fraction(micros: u32, out: &mut String) {
 }
 
 /// Digits with leading zeros; quicker than `format!`, and COPY prints millions.
+#[inline]
 fn push_padded(out: &mut String, mut v: u32, width: usize) {
+    if width == 2 && v < 100 {
+        out.push(char::from(b'0' + (v / 10) as u8));
+        return out.push(char::from(b'0' + (v % 10) as u8));
+    }
     let mut digits = [b'0'; 10];
     let mut at = digits.len();
     while v > 0 || digits.len() - at < width {
