@@ -195,20 +195,29 @@ fn compute(
     ctx: &EvalContext<'_>,
     depth: u32,
 ) -> Option<i64> {
-    let integer = |expr: &Expr| match leaf(expr, row, ctx) {
+    op.apply(integer(a, row, ctx, depth)?, integer(b, row, ctx, depth)?)
+}
+
+#[inline(always)]
+fn integer(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>, depth: u32) -> Option<i64> {
+    match leaf(expr, row, ctx) {
         Some(Datum::Int2(value)) => Some(i64::from(*value)),
         Some(Datum::Int4(value)) => Some(i64::from(*value)),
         Some(Datum::Int8(value)) => Some(*value),
         Some(_) => None,
         None => nested_integer(expr, row, ctx, depth.checked_sub(1)?),
-    };
-    op.apply(integer(a)?, integer(b)?)
+    }
 }
 
 fn nested_integer(expr: &Expr, row: &[Datum], ctx: &EvalContext<'_>, depth: u32) -> Option<i64> {
-    let Expr::Call { func, args, .. } = expr else { return None };
-    let [a, b] = &args[..] else { return None };
-    compute(func.def.0.integer_op?, [a, b], row, ctx, depth)
+    match expr {
+        Expr::Call { func, args, .. } => {
+            let [a, b] = &args[..] else { return None };
+            compute(func.def.0.integer_op?, [a, b], row, ctx, depth)
+        }
+        Expr::Cast { cast, arg, .. } if cast.widens_integer() => integer(arg, row, ctx, depth),
+        _ => None,
+    }
 }
 
 /// The order of two operands, and the bytes compared. `None` unless both are leaves with values.
@@ -217,7 +226,7 @@ fn compare_leaves(
     row: &[Datum],
     ctx: &EvalContext<'_>,
 ) -> Option<(Ordering, usize)> {
-    Some(match (leaf(a, row, ctx)?, leaf(b, row, ctx)?) {
+    Some(match (leaf(unlabeled(a), row, ctx)?, leaf(unlabeled(b), row, ctx)?) {
         (Datum::Text(a), Datum::Text(b)) => (a.as_bytes().cmp(b.as_bytes()), a.len().min(b.len())),
         (Datum::Date(a), Datum::Date(b)) => (a.cmp(b), 0),
         (Datum::Timestamp(a), Datum::Timestamp(b))
@@ -227,12 +236,21 @@ fn compare_leaves(
     })
 }
 
+/// The argument of a cast that keeps its value, such as from varchar to text; else `expr` itself.
+fn unlabeled(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Cast { cast, arg, .. } if cast.keeps_value() => arg,
+        other => other,
+    }
+}
+
 #[inline(always)]
 fn leaf<'a>(expr: &'a Expr, row: &'a [Datum], ctx: &EvalContext<'a>) -> Option<&'a Datum> {
     match expr {
         Expr::Const(value, _) => Some(value),
         Expr::Column { index, .. } => row.get(*index),
         Expr::Param { index, .. } => ctx.params.get(*index),
+        Expr::Subquery { index, .. } => ctx.subqueries.get(*index),
         _ => None,
     }
 }

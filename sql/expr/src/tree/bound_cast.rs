@@ -33,6 +33,13 @@ impl BoundCast {
         self.method == Method::Relabel && self.constraints.is_none()
     }
 
+    /// Whether it converts an integer to a wider one, which cannot fail.
+    pub(crate) fn widens_integer(&self) -> bool {
+        use SqlType::{Int2, Int4, Int8};
+        matches!((&self.from.ty, &self.to.ty), (Int2, Int4 | Int8) | (Int4, Int8))
+            && self.constraints.is_none()
+    }
+
     /// The type modifier alone.
     pub fn length(from: &ColumnType, to: &ColumnType, explicit: bool) -> Self {
         Self {
