@@ -34,7 +34,20 @@ impl Values {
 
     /// # Errors
     /// 53200 if the value does not fit. The variable is then unchanged.
+    #[inline]
     pub fn set(&mut self, id: VariableId, value: Datum) -> SqlResult<()> {
+        // These share nothing, and keep their size.
+        match (&mut self.values[id], &value) {
+            (Datum::Bool(old), Datum::Bool(new)) => *old = *new,
+            (Datum::Int4(old), Datum::Int4(new)) => *old = *new,
+            (Datum::Int8(old), Datum::Int8(new)) => *old = *new,
+            (Datum::Float8(old), Datum::Float8(new)) => *old = *new,
+            _ => return self.set_and_count(id, value),
+        }
+        Ok(())
+    }
+
+    fn set_and_count(&mut self, id: VariableId, value: Datum) -> SqlResult<()> {
         let address = shared_address(&value);
         let old_address = shared_address(&self.values[id]);
         if address.is_some() && address == old_address {
