@@ -38,8 +38,10 @@ pub enum Field {
 impl Field {
     /// Any of PostgreSQL's spellings. `ty` only words the error.
     pub fn parse(name: &str, ty: &SqlType) -> Result<Field> {
-        let lower = name.to_ascii_lowercase();
-        Ok(match lower.as_str() {
+        if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Self::parse(&name.to_ascii_lowercase(), ty);
+        }
+        Ok(match name {
             "microsecond" | "microseconds" | "us" | "usec" | "usecs" | "usecond" | "useconds"
             | "microsecon" => Field::Microseconds,
             "millisecond" | "milliseconds" | "ms" | "msec" | "msecs" | "msecond" | "mseconds"
@@ -64,7 +66,7 @@ impl Field {
             "timezone" => Field::Timezone,
             "timezone_hour" | "timezone_h" => Field::TimezoneHour,
             "timezone_minute" | "timezone_m" => Field::TimezoneMinute,
-            _ => return Err(Self::not_recognized(&lower, ty)),
+            _ => return Err(Self::not_recognized(name, ty)),
         })
     }
 

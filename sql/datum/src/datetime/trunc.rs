@@ -8,6 +8,7 @@ use crate::calendar::{Fields, days_from_civil, iso_week};
 use crate::interval::{MICROS_PER_DAY, MICROS_PER_HOUR, MICROS_PER_MINUTE, MICROS_PER_SECOND};
 use crate::{Interval, Result, SqlType, TimeZone};
 use sql_error::{SqlError, sqlstate};
+use std::cell::LazyCell;
 
 pub fn date_trunc_timestamp(unit: &str, ts: i64) -> Result<i64> {
     trunc_local(unit, ts, &SqlType::Timestamp)
@@ -34,7 +35,7 @@ fn trunc_local(unit: &str, ts: i64, ty: &SqlType) -> Result<i64> {
     if is_timestamp_infinite(ts) {
         return Ok(ts);
     }
-    let fields = Fields::from_timestamp(ts);
+    let fields = LazyCell::new(|| Fields::from_timestamp(ts));
     let first_of = |year: i32, month: u32| {
         checked_timestamp(i128::from(days_from_civil(year, month, 1)) * i128::from(MICROS_PER_DAY))
     };
