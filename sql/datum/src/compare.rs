@@ -9,8 +9,14 @@ use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
 /// Trailing blanks do not count in `char(n)`; all else is [`Datum::compare`].
+#[inline]
 pub fn compare_as(ty: &SqlType, a: &Datum, b: &Datum) -> Ordering {
     match (ty, a, b) {
+        // The most common sort keys need no call.
+        (_, Datum::Int4(a), Datum::Int4(b)) => a.cmp(b),
+        (_, Datum::Int8(a), Datum::Int8(b)) | (_, Datum::Timestamptz(a), Datum::Timestamptz(b)) => {
+            a.cmp(b)
+        }
         (SqlType::Bpchar, Datum::Text(a), Datum::Text(b)) => trimmed(a).cmp(trimmed(b)),
         _ => a.compare(b),
     }
@@ -39,8 +45,9 @@ pub mod key {
     }
 }
 
+#[inline]
 fn trimmed(s: &str) -> &str {
-    s.trim_end_matches(' ')
+    &s[..s.bytes().rposition(|byte| byte != b' ').map_or(0, |last| last + 1)]
 }
 
 impl Datum {

@@ -318,7 +318,20 @@ impl Datum {
     }
 
     /// Heap and inline bytes, roughly; for memory accounting and row size limits.
+    #[inline]
     pub fn size_bytes(&self) -> usize {
+        match self {
+            Datum::Null
+            | Datum::Bool(_)
+            | Datum::Int4(_)
+            | Datum::Int8(_)
+            | Datum::Timestamptz(_)
+            | Datum::Uuid(_) => size_of::<Datum>(),
+            _ => self.measured_bytes(),
+        }
+    }
+
+    fn measured_bytes(&self) -> usize {
         let heap = match self {
             Datum::Text(s) | Datum::Json(s) | Datum::Citext(s) | Datum::Ltree(s) => s.len() + 16,
             Datum::Bytea(b) => b.len() + 16,
