@@ -190,7 +190,9 @@ impl Groups {
             self.bytes += size_of::<GroupState>() + state.size_bytes();
             self.states.push(state);
         }
-        self.numbers.insert(self.key.clone(), self.values.len());
+        if !self.plan.groups.is_empty() {
+            self.numbers.insert(self.key.clone(), self.values.len());
+        }
         self.values.push(own);
         Ok(self.values.len() - 1)
     }
@@ -204,17 +206,25 @@ impl Groups {
             {
                 continue;
             }
-            self.arguments.clear();
-            for expr in call.args.iter().chain(call.order.iter().map(|key| &key.expr)) {
-                self.arguments.push(expr.eval(row, &eval)?);
-            }
-            if let Some(value @ Datum::External(_)) = self.arguments.first_mut()
-                && is_plain_count(call)
-            {
-                *value = Datum::Bool(true);
-            }
+            let arguments = match (&call.args[..], &call.order[..]) {
+                ([Expr::Column { index, .. }], []) if !row[*index].is_external() => {
+                    std::slice::from_ref(&row[*index])
+                }
+                _ => {
+                    self.arguments.clear();
+                    for expr in call.args.iter().chain(call.order.iter().map(|key| &key.expr)) {
+                        self.arguments.push(expr.eval(row, &eval)?);
+                    }
+                    if let Some(value @ Datum::External(_)) = self.arguments.first_mut()
+                        && is_plain_count(call)
+                    {
+                        *value = Datum::Bool(true);
+                    }
+                    &self.arguments[..]
+                }
+            };
             let before = state.size_bytes();
-            state.update(&self.arguments, &eval)?;
+            state.update(arguments, &eval)?;
             self.bytes = self.bytes + state.size_bytes() - before;
         }
         if self.bytes > self.bytes_counted {
