@@ -41,6 +41,8 @@ pub(super) struct Probe {
     pub row: Row,
     at: Option<usize>,
     pub has_partner: bool,
+    /// Its last pair may take the values of `row`, because it will probe no other table.
+    is_final: bool,
 }
 
 impl Table {
@@ -108,7 +110,7 @@ impl Table {
         let is_whole = !self.entries.is_empty() && self.compute_key(&row, !self.is_left, eval)?;
         let at =
             is_whole.then(|| self.chains.get(&self.key[..])).flatten().map(|(first, _)| *first);
-        Ok(Probe { row, at, has_partner: false })
+        Ok(Probe { row, at, has_partner: false, is_final: false })
     }
 
     /// Adds the probe's pairs to `out` until that has `rows_max` rows. True when it has no more.
@@ -143,6 +145,9 @@ impl Table {
                 (JoinType::Anti, true) => {}
                 (JoinType::Semi | JoinType::Anti, false) => probe.at = None,
                 _ if filter.is_some() => out.push(std::mem::take(&mut self.pair)),
+                _ if probe.is_final && probe.at.is_none() => {
+                    out.push(last_pair(&entry.row, self.is_left, &mut probe.row))
+                }
                 _ => out.push([&left[..], right].concat()),
             }
             (entry.has_partner, probe.has_partner) = (true, true);
@@ -179,6 +184,19 @@ impl Table {
         });
         padded.collect()
     }
+}
+
+/// Joins the row of a table's `entry` with the values of `probe`, which it moves.
+fn last_pair(entry: &[Datum], is_entry_left: bool, probe: &mut Row) -> Row {
+    let mut pair = Vec::with_capacity(entry.len() + probe.len());
+    if is_entry_left {
+        pair.extend_from_slice(entry);
+        pair.append(probe);
+    } else {
+        pair.append(probe);
+        pair.extend_from_slice(entry);
+    }
+    pair
 }
 
 /// What a join reads of its left or its right rows.
@@ -227,12 +245,13 @@ impl Probes {
         wanted: usize,
         eval: &EvalContext<'_>,
     ) -> SqlResult<Vec<Row>> {
-        let (mut out, rows_max) = (Vec::new(), wanted.min(BATCH_ROWS));
+        let rows_max = wanted.min(BATCH_ROWS);
+        let mut out = Vec::with_capacity(self.waiting.len().min(rows_max));
         while out.len() < rows_max {
             let mut probe = match self.current.take() {
                 Some(probe) => probe,
                 None => match self.waiting.pop_front() {
-                    Some(row) => table.probe(row, eval)?,
+                    Some(row) => Probe { is_final: true, ..table.probe(row, eval)? },
                     None => break,
                 },
             };
