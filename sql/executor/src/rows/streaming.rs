@@ -123,6 +123,7 @@ impl Operator for Project {
         }
         self.computed = Computed::default();
         let computes = self.exprs.iter().any(|expr| !matches!(expr, Expr::Column { .. }));
+        let keeps_order = !computes && self.exprs.is_sorted_by(|a, b| picked(a) < picked(b));
         let (eval, mut bytes, bytes_max) = (context.eval.borrow(), 0, batch_bytes_max());
         let mut rows = Vec::with_capacity(self.pending.len().min(wanted));
         while bytes < bytes_max
@@ -130,6 +131,10 @@ impl Operator for Project {
             && let Some(row) = self.pending.next()
         {
             let row = match context.exec.calls_routines {
+                // The spare capacity of a row is not counted as memory, so it must be small.
+                _ if keeps_order && row.capacity() <= 2 * self.exprs.len() => {
+                    pick_in_place(&self.exprs, row)
+                }
                 true => calls::project(&self.exprs, &row, &eval, &context.exec).await?,
                 false => project(&self.exprs, &row, &eval)?,
             };
@@ -161,6 +166,20 @@ impl Operator for Project {
     ) -> SqlResult<bool> {
         self.input.read_rest(context, wanted, kept).await
     }
+}
+
+/// The position of the column that `expr` is, if it is one.
+fn picked(expr: &Expr) -> Option<usize> {
+    if let Expr::Column { index, .. } = expr { Some(*index) } else { None }
+}
+
+/// Keeps only the `columns` of `row`, whose positions must be strictly ascending.
+fn pick_in_place(columns: &[Expr], mut row: Row) -> Row {
+    for (to, from) in columns.iter().filter_map(picked).enumerate() {
+        row.swap(to, from);
+    }
+    row.truncate(columns.len());
+    row
 }
 
 pub(super) struct Limit {
