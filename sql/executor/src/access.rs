@@ -712,10 +712,13 @@ impl Cursor {
         let (keys, count) = (&self.code.indexes[index].keys, entries.len());
         let row_keys: Vec<Key> = match &self.entry_filter {
             Some(filter) => filter.row_keys(entries, &self.code, &ctx.eval())?,
-            None => entries
-                .iter()
-                .map(|(entry, value)| keys.row_key(entry, value))
-                .collect::<Result<_, _>>()?,
+            None => {
+                let mut row_keys = Vec::with_capacity(count);
+                for (entry, value) in entries.iter() {
+                    row_keys.push(keys.row_key(entry, value)?);
+                }
+                row_keys
+            }
         };
         self.counts.removed += (count - row_keys.len()) as u64;
         Ok(Hits::new(self.get(ctx, row_keys).await?, None))

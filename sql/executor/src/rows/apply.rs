@@ -258,7 +258,8 @@ impl Operator for Apply {
 /// Bytes that are equal only for identical values. SQL's equality would not do: `'1 month'` equals `'30 days'`, and
 /// 9.9 equals 9.90, yet a subquery can tell them apart.
 fn exact_key(values: &[Datum]) -> Vec<u8> {
-    let mut key = Vec::new();
+    // Enough for UUIDs.
+    let mut key = Vec::with_capacity(values.len() * (16 + size_of::<usize>()));
     for value in values {
         let start = key.len();
         codec::write_datum(value, &mut key);

@@ -57,7 +57,8 @@ pub(super) fn of_exprs<'e>(
 
 /// The key of a whole row.
 pub(super) fn of_row(row: &[Datum], fields: &[plan::Field]) -> SqlResult<Vec<u8>> {
-    let mut key = Vec::new();
+    // Enough for integers.
+    let mut key = Vec::with_capacity(row.len() * (1 + size_of::<i64>()));
     row.iter().zip(fields).try_for_each(|(value, field)| append(value, &field.ty.ty, &mut key))?;
     Ok(key)
 }

@@ -28,6 +28,8 @@ const FIRST_PAGE_ROWS_MAX: usize = 1024;
 const PAGE_ROWS_MAX: usize = 8192;
 /// The arms of a merge divide that among them, down to this.
 const SHARED_PAGE_ROWS_MIN: usize = 32;
+/// A batch with more rows gets room for all that are expected.
+const FEW_ROWS: usize = 4;
 
 pub struct Reader {
     node: Arc<Node>,
@@ -268,8 +270,13 @@ impl Operator for Reader {
         {
             return Ok(Some(rows));
         }
-        let (plan, mut rows) = (self.plan.clone(), Vec::new());
+        let (plan, mut rows) = (self.plan.clone(), Vec::<Row>::new());
+        let expected = (self.node.estimate.rows as usize).min(wanted).min(FIRST_PAGE_ROWS_MAX);
         let sink = |hit: &Hit<'_>, row: &mut [Datum]| {
+            // The estimate may be far too high, so the first few rows do not rely on it.
+            if rows.len() == FEW_ROWS {
+                rows.reserve(expected.saturating_sub(FEW_ROWS));
+            }
             rows.push(hit.pick(&plan.columns, row)?);
             Ok(())
         };
