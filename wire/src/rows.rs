@@ -11,6 +11,18 @@ use frontend::{Bind, Body, Formats};
 use sql::{ColumnDesc, Field, Session, SqlError, StoredRow};
 
 const SCRATCH_BYTES_MAX: usize = 1 << 20;
+/// A value's length, and the longest integer.
+const PLAIN_BYTES_MAX: usize = 4 + 20;
+
+/// Whether `value` is written straight into the buffer. If that has room, nothing is allocated and no memory guard is needed.
+#[inline]
+fn is_plain(value: &Datum, ty: &SqlType, binary: bool) -> bool {
+    match value {
+        Datum::Null | Datum::Bool(_) | Datum::Int2(_) | Datum::Int4(_) | Datum::Int8(_) => true,
+        Datum::Text(_) => !binary && !matches!(ty, SqlType::Xml),
+        _ => false,
+    }
+}
 
 impl Outgoing {
     /// One DataRow. After an error the buffer is as it was before.
@@ -37,14 +49,20 @@ impl Outgoing {
                 Datum::Bytea(bytes) => 2 * bytes.len(),
                 other => other.as_str().map_or(0, str::len),
             };
-            // The buffer may double.
-            let bytes = self.bytes.len() + length;
-            // The text of each value may be far larger than the value.
-            let write = || {
-                datum::reserve_output(&mut self.bytes, length);
-                self.value(value, &column.ty.ty, binary, session)
+            let ty = &column.ty.ty;
+            let has_room = self.bytes.capacity() - self.bytes.len() >= length + PLAIN_BYTES_MAX;
+            let written = if has_room && is_plain(value, ty, binary) {
+                self.value(value, ty, binary, session)
+            } else {
+                // The buffer may double.
+                let bytes = self.bytes.len() + length;
+                // The text of each value may be far larger than the value.
+                metering::bounded(bytes, || {
+                    datum::reserve_output(&mut self.bytes, length);
+                    self.value(value, ty, binary, session)
+                })
             };
-            if let Err(error) = metering::bounded(bytes, write) {
+            if let Err(error) = written {
                 self.bytes.truncate(mark - 1);
                 return Err(error);
             }
