@@ -110,13 +110,20 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
 fn named_options(cf: Cf) -> Options {
     // The blocks of a deleted file leave the cache. Otherwise a small table that is often compacted would fill it.
     let mut named = "uncache_aggressiveness=300".to_owned();
-    if cf == Cf::Data {
-        // The memtable remembers where each index was written last. A key near that place then needs no search from the top.
-        let bytes = size_of::<keyspace::IndexPrefix>();
-        named +=
-            &format!(";memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
-    }
+    let bytes = insert_hint_bytes(cf);
+    named += &format!(";memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
     Options::default().get_options_from_string(named).expect("RocksDB has these options")
+}
+
+/// The memtable remembers where each prefix of this length was written last. A key near that place then needs no search from the top.
+fn insert_hint_bytes(cf: Cf) -> usize {
+    match cf {
+        Cf::Data | Cf::Lock | Cf::Txn => size_of::<keyspace::IndexPrefix>(),
+        // The range's id and the kind of record. Entries ascend, and the other records are overwritten.
+        Cf::Raft => size_of::<u64>() + 1,
+        // The ascending numbers of syncs have these options too.
+        Cf::Local => 1,
+    }
 }
 
 /// With dynamic sizes, recent writes are merged into the last levels, and each compaction rewrites the loaded rows around them.
