@@ -36,7 +36,7 @@ use core_domain::blocking::spawn_blocking;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
 use core_domain::{Generation, Key, LogSequenceNumber, NodeId, RangeId, ReplicaId, Span};
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use garbage_notes::GarbageNotes;
 use merge::MergeStep;
 use openraft::storage::{
@@ -110,7 +110,7 @@ pub struct MachineState {
 #[derive(Clone)]
 struct State {
     applied: Option<LogId>,
-    membership: StoredMembership,
+    membership: Arc<StoredMembership>,
     descriptor: Arc<RangeDescriptor>,
     freeze: Option<Arc<Freeze>>,
 }
@@ -138,9 +138,10 @@ impl Machine {
         snapshot::finish_interrupted(&*engine, range)?;
         let descriptor: RangeDescriptor =
             read_record(&*engine, range, Tag::Descriptor)?.unwrap_or_else(|| unborn(range));
+        let membership: Option<StoredMembership> = read_record(&*engine, range, Tag::Membership)?;
         let state = State {
             applied: read_record(&*engine, range, Tag::Applied)?,
-            membership: read_record(&*engine, range, Tag::Membership)?.unwrap_or_default(),
+            membership: Arc::new(membership.unwrap_or_default()),
             freeze: freeze_of(&*engine, &descriptor)?,
             descriptor: Arc::new(descriptor),
         };
@@ -388,7 +389,7 @@ impl MachineState {
             staged.state.descriptor = Arc::new(descriptor);
             staged.descriptor_changed = true;
         }
-        staged.state.membership = StoredMembership::new(Some(id), membership);
+        staged.state.membership = Arc::new(StoredMembership::new(Some(id), membership));
         staged.membership_changed = true;
     }
 
@@ -478,7 +479,7 @@ impl MachineState {
         let key = |tag| format::key(self.range, tag);
         staged.batch.put(Cf::Raft, key(Tag::Applied), format::seal(&applied));
         if staged.membership_changed {
-            let record = format::seal(&staged.state.membership);
+            let record = format::seal(&*staged.state.membership);
             staged.batch.put(Cf::Raft, key(Tag::Membership), record);
         }
         if staged.descriptor_changed {
@@ -625,7 +626,7 @@ impl MachineState {
             note_committed(&*self.engine, self.records, &staged.descriptor)?;
             *self.state.write() = State {
                 applied: meta.last_log_id,
-                membership: meta.last_membership.clone(),
+                membership: Arc::new(meta.last_membership.clone()),
                 descriptor: Arc::new(staged.descriptor.clone()),
                 freeze: freeze_of(&*self.engine, &staged.descriptor)?,
             };
@@ -692,16 +693,22 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let state = self.0.state.read();
-        Ok((state.applied, state.membership.clone()))
+        Ok((state.applied, (*state.membership).clone()))
     }
 
     async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut chunks = entries.ready_chunks(APPLY_ENTRIES_MAX);
-        while let Some(chunk) = chunks.next().await {
-            let chunk = chunk.into_iter().collect::<io::Result<Vec<_>>>()?;
+        // Not `ready_chunks`, which allocates room for a full chunk where there is mostly one entry.
+        let mut entries = entries.fuse();
+        while let Some(first) = entries.next().await {
+            let mut chunk = vec![first?];
+            while chunk.len() < APPLY_ENTRIES_MAX
+                && let Some(Some(next)) = entries.next().now_or_never()
+            {
+                chunk.push(next?);
+            }
             self.0.apply_chunk(chunk).await.map_err(io_error)?;
         }
         Ok(())
