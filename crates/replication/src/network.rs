@@ -20,6 +20,7 @@ pub mod pacer;
 mod pipeline;
 pub mod pulse;
 
+use crate::log::group::cost;
 use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use crate::snapshot::{LiveSnapshot, SnapshotData};
 use bytes::Bytes;
@@ -59,6 +60,8 @@ const VERSION: u8 = 5;
 const FRAME_BYTES_MAX: usize = 2 << 20;
 /// A larger envelope is sent alone: on a slow link it would hold up the others in its frame.
 const SHARED_ENVELOPE_BYTES_MAX: usize = 128 << 10;
+/// Room for an envelope without its entries, or for a frame without its envelopes.
+const OVERHEAD_BYTES: usize = 128;
 /// Frames of one outbox that may be on their way at once.
 const FRAMES_IN_FLIGHT_MAX: usize = 8;
 /// Before a frame leaves, other tasks have so many turns to add to it.
@@ -279,7 +282,8 @@ async fn send_frame(
     envelopes: &[Bytes],
     timeout: Duration,
 ) -> Result<Vec<Reply>, TransportError> {
-    let answer = transport.call(address, RAFT_SERVICE, encode(&envelopes), timeout).await?;
+    let frame = encode(&envelopes, envelopes.iter().map(Bytes::len).sum());
+    let answer = transport.call(address, RAFT_SERVICE, frame, timeout).await?;
     let replies: Vec<Reply> = decode(&answer).map_err(|error| refused(address, &error))?;
     if replies.len() == envelopes.len() {
         Ok(replies)
@@ -293,18 +297,27 @@ fn refused(address: &str, reason: &str) -> TransportError {
 }
 
 fn encode_one(envelope: &Envelope) -> Bytes {
-    postcard::to_vec(envelope).expect("plain data encodes into memory").into()
+    let entry_bytes: usize = match &envelope.message {
+        Message::Append(request) | Message::AppendWithLease { request, .. } => {
+            request.entries.iter().map(cost).sum()
+        }
+        _ => 0,
+    };
+    with_postcard(Vec::with_capacity(OVERHEAD_BYTES + entry_bytes), envelope).into()
 }
 
 pub fn decode_one(bytes: &[u8]) -> Result<Envelope, String> {
     postcard::from_bytes(bytes).map_err(|error| error.to_string())
 }
 
-pub fn encode<T: Serialize>(value: &T) -> Bytes {
-    with_postcard(vec![VERSION], value).into()
+/// `content_bytes`: about how many `value` takes, so that the buffer need not grow.
+pub fn encode<T: Serialize>(value: &T, content_bytes: usize) -> Bytes {
+    let mut header = Vec::with_capacity(OVERHEAD_BYTES + content_bytes);
+    header.push(VERSION);
+    with_postcard(header, value).into()
 }
 
-pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, String> {
     match bytes {
         [VERSION, content @ ..] => postcard::from_bytes(content).map_err(|e| e.to_string()),
         [version, ..] => Err(format!("raft frame of version {version}")),

@@ -30,6 +30,8 @@ use storage::{Cf, ChangeIndex, Engine, Lookup, RecentWrites, keyspace};
 const FORMAT: u8 = 1;
 /// Intents whose write names the other keys of its transaction.
 const FORMAT_ASYNC: u8 = 2;
+/// Room for the timestamps and keys of an intent, so that its buffer seldom grows.
+const INTENT_BYTES_USUAL: usize = 128;
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,9 +155,12 @@ pub(crate) fn finished_by(txn: TxnId, primary: &Key) -> Option<TxnId> {
 impl Intents {
     pub fn encode(&self) -> Vec<u8> {
         let secondaries = self.write.as_ref().and_then(|write| write.secondaries.as_deref());
+        let value = self.write.as_ref().and_then(|write| write.value.as_ref());
+        let mut header = Vec::with_capacity(INTENT_BYTES_USUAL + value.map_or(0, |it| it.len()));
+        header.push(if secondaries.is_some() { FORMAT_ASYNC } else { FORMAT });
         match secondaries {
-            None => with_postcard(vec![FORMAT], self),
-            Some(keys) => with_postcard(vec![FORMAT_ASYNC], &(self, keys)),
+            None => with_postcard(header, self),
+            Some(keys) => with_postcard(header, &(self, keys)),
         }
     }
 

@@ -93,7 +93,11 @@ pub fn unseal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 }
 
 pub fn encode_entry(entry: &Entry) -> Bytes {
-    let mut out = BytesMut::with_capacity(ENTRY_HEADER + 128);
+    let payload_bytes = match &entry.payload {
+        EntryPayload::Normal(proposal) => proposal.0.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+    };
+    let mut out = BytesMut::with_capacity(ENTRY_HEADER + payload_bytes);
     out.put_u8(VERSION);
     out.put_u32_le(0);
     out.put_u64_le(entry.index());

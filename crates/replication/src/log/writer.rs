@@ -421,6 +421,9 @@ impl Worker {
 
     fn write(&self, requests: &[Request]) -> Result<(), StorageError> {
         let mut batch = WriteBatch::new();
+        // An append mostly brings one entry, and its log's position.
+        let is_append = |request: &&Request| matches!(request, Request::Append { .. });
+        batch.reserve(2 * requests.iter().filter(is_append).count());
         for request in requests {
             request.stage(&mut batch);
         }

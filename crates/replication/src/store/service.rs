@@ -29,12 +29,12 @@ impl RaftService {
 impl Handler for RaftService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         let store = self.store.upgrade().ok_or("shutting down")?;
-        let envelopes: Vec<Bytes> = network::decode(&payload)?;
+        let envelopes: Vec<&[u8]> = network::decode(&payload)?;
         let envelopes =
-            envelopes.iter().map(|one| network::decode_one(one)).collect::<Result<Vec<_>, _>>()?;
+            envelopes.into_iter().map(network::decode_one).collect::<Result<Vec<_>, _>>()?;
         store.writer().announce(envelopes.iter().filter(|one| brings_entries(one)).count());
         let replies = envelopes.into_iter().map(|envelope| answer(&store, envelope));
-        Ok(network::encode(&futures::future::join_all(replies).await))
+        Ok(network::encode(&futures::future::join_all(replies).await, 0))
     }
 }
 
