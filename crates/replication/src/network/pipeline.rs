@@ -142,8 +142,9 @@ async fn next_request(
         if in_flight.len() == IN_FLIGHT_MAX || append.envelope.len() > SHARED_ENVELOPE_BYTES_MAX {
             return None;
         }
-        tokio::time::sleep_until(*sent + OVERLAP_GAP).await;
+        // In this order, an append that no entry follows sets no timer.
         appended.wait_for(|end| *end > append.last.next_index()).await.ok()?;
+        tokio::time::sleep_until(*sent + OVERLAP_GAP).await;
     }
     let request = requests.as_mut()?.next().await;
     if request.is_none() {
