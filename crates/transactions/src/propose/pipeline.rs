@@ -91,7 +91,7 @@ pub(crate) struct Hurry {
     called: Notify,
     /// A task waits for the end of [`LINGER`].
     lingers: AtomicBool,
-    /// A submission has come while an entry is under way.
+    /// An urgent submission waits while an entry is under way.
     queued: Notify,
 }
 
@@ -161,16 +161,13 @@ impl Pipeline {
         if queue.waiting.is_empty() {
             queue.since = Some(Instant::now());
         }
-        if queue.waiting.is_empty() && queue.under_way > 0 {
-            self.hurry.queued.notify_waiters();
-        }
         queue.waiting.push_back(submission);
-        match (queue.urgent, queue.under_way) {
-            (0, _) if leaves == Leaves::Later => pump.linger(&mut queue),
+        match queue.urgent {
+            0 if leaves == Leaves::Later => pump.linger(&mut queue),
+            // Its convoy takes it.
+            0 => {}
             // Also what came too early for this one.
-            (1.., 0) => pump.start(&mut queue, None),
-            // The convoy comes for it, or who waits for the entry under way.
-            _ => {}
+            _ => pump.send_urgent(&mut queue),
         }
     }
 }
@@ -228,6 +225,15 @@ impl Pump {
         None
     }
 
+    /// Proposes the urgent submissions, or leaves that to the tasks whose entries are under way.
+    fn send_urgent(&self, queue: &mut Queue) {
+        match (queue.urgent, queue.under_way) {
+            (0, _) => {}
+            (_, 0) => self.start(queue, None),
+            _ => self.hurry.queued.notify_waiters(),
+        }
+    }
+
     /// Proposes batch after batch until nothing urgent waits. `seat`: of the first.
     fn start(&self, queue: &mut Queue, mut seat: Option<Seat>) {
         if queue.under_way >= Limit::EntriesInFlight.of(ENTRIES_MAX) {
@@ -265,6 +271,7 @@ impl Pump {
                 // The others under way look after what waits.
                 if waiting.urgent == 0 || waiting.under_way > 1 {
                     waiting.under_way -= 1;
+                    pump.send_urgent(&mut waiting);
                     pump.linger(&mut waiting);
                     return;
                 }
@@ -272,12 +279,12 @@ impl Pump {
         });
     }
 
-    /// Ends [`GATHERING_MAX`] after `since`, or later, once a submission waits. A single client thus sets no timer, which would
-    /// wake another thread for each commit.
+    /// Ends [`GATHERING_MAX`] after `since`, or later, once an urgent submission waits. A single client thus sets no timer,
+    /// which would wake another thread for each commit. Nor does what lingers, or waits for its convoy.
     async fn has_gathered(&self, since: Instant) {
         let queued = self.hurry.queued.notified();
-        let is_empty = self.queue.lock().waiting.is_empty();
-        if is_empty {
+        let has_urgent = self.queue.lock().urgent > 0;
+        if !has_urgent {
             queued.await;
         }
         tokio::time::sleep_until(since + GATHERING_MAX).await;
@@ -301,9 +308,7 @@ impl Pump {
                 }
                 pump.hurry.end();
                 waiting.hurry();
-                if waiting.urgent > 0 && waiting.under_way == 0 {
-                    pump.start(&mut waiting, None);
-                }
+                pump.send_urgent(&mut waiting);
                 return;
             }
         });
