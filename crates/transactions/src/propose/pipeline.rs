@@ -11,6 +11,8 @@
 //! [`BATCH_BYTES_MAX`] unless one transaction is larger by itself. Effects of one batch never touch
 //! the same key: the latches saw to that.
 //!
+//! With many clients, the next entry is held until most of them have submitted (hold.rs).
+//!
 //! What was evaluated on top of another effect, as if that was applied, goes into the same entry or into one that is begun
 //! later (concluded.rs).
 //!
@@ -19,6 +21,7 @@
 
 use super::convoy::{Convoys, LATE_MAX, Seat};
 use super::flight::Flight;
+use super::hold::Hold;
 use crate::group::Group;
 use core_domain::Generation;
 use core_domain::fail_points::FailPoint;
@@ -93,6 +96,8 @@ pub(crate) struct Hurry {
     lingers: AtomicBool,
     /// An urgent submission waits while an entry is under way.
     queued: Notify,
+    /// The hold of the next entry is over.
+    filled: Notify,
 }
 
 impl Hurry {
@@ -128,6 +133,8 @@ struct Queue {
     under_way: usize,
     /// Convoys that it has left with since an entry last landed within their patience.
     convoys_late: usize,
+    /// Of the next entry. The task that waits for its end counts as under way.
+    hold: Option<Hold>,
 }
 
 impl Pipeline {
@@ -162,7 +169,11 @@ impl Pipeline {
             queue.since = Some(Instant::now());
         }
         queue.waiting.push_back(submission);
-        match queue.urgent {
+        let urgent = queue.urgent;
+        if queue.hold.take_if(|hold| hold.is_over(urgent)).is_some() {
+            self.hurry.filled.notify_waiters();
+        }
+        match urgent {
             0 if leaves == Leaves::Later => pump.linger(&mut queue),
             // Its convoy takes it.
             0 => {}
@@ -249,6 +260,11 @@ impl Pump {
                     return;
                 }
                 let began = Instant::now();
+                // A convoy has a hold of its own, and no client waits for what lingers.
+                let clients = match seat {
+                    Some(_) => 0,
+                    None => batch.iter().filter(|one| !one.flight.lingers()).count(),
+                };
                 let mut proposing = std::pin::pin!(propose(&*pump.group, batch));
                 let mut since = began;
                 loop {
@@ -264,16 +280,25 @@ impl Pump {
                     }
                 }
                 drop(seat.take());
-                let mut waiting = pump.queue.lock();
-                if began.elapsed() < pump.patience {
-                    waiting.convoys_late = 0;
-                }
-                // The others under way look after what waits.
-                if waiting.urgent == 0 || waiting.under_way > 1 {
-                    waiting.under_way -= 1;
-                    pump.send_urgent(&mut waiting);
-                    pump.linger(&mut waiting);
-                    return;
+                let filled = pump.hurry.filled.notified();
+                let hold = {
+                    let mut waiting = pump.queue.lock();
+                    let ended = Instant::now();
+                    if ended - began < pump.patience {
+                        waiting.convoys_late = 0;
+                    }
+                    // The others under way look after what waits.
+                    if waiting.urgent == 0 || waiting.under_way > 1 {
+                        waiting.under_way -= 1;
+                        pump.send_urgent(&mut waiting);
+                        pump.linger(&mut waiting);
+                        return;
+                    }
+                    waiting.hold = Hold::after(began, ended, clients, waiting.urgent);
+                    waiting.hold
+                };
+                if let Some(hold) = hold {
+                    hold.wait(filled).await;
                 }
             }
         });
