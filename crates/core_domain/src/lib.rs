@@ -6,6 +6,7 @@
 //! scope.rs        NodeScope: the cluster time and the random numbers of one node
 //! services.rs     Service, Tracker: what background work waits for
 //! blocking.rs     blocking work: on threads, or as tasks of a simulated node
+//! boxed.rs        futures that stay out of their callers' stack frames
 //! hash.rs         hash tables for hot paths
 //! timeline.rs     Timeline: which timestamp belongs to which time, pure
 //! id.rs           NodeId, RangeId, ReplicaId, TxnId, LogSequenceNumber, ...
@@ -39,6 +40,7 @@
 //! elsewhere.
 
 pub mod blocking;
+mod boxed;
 pub mod change_log;
 pub mod consistency;
 pub mod dropped;
@@ -73,6 +75,7 @@ pub mod token;
 pub mod version;
 pub mod write_buffer;
 
+pub use boxed::{OutOfLine, box_in_place, out_of_line};
 pub use consistency::{ConsistencyLevel, Guarantee, IsolationLevel, ReadWish};
 pub use error::{KvError, KvResult};
 pub use event::{AuditKind, DomainEvent, EventBus, LocalEvents, SeenEvent, Subscriber};
