@@ -4,6 +4,7 @@ use crate::execution::ExecContext;
 use crate::stream::RowStream;
 use crate::unseen::Unseen;
 use crate::{distribution, oltp, rows, write};
+use core_domain::out_of_line;
 use datum::Datum;
 use plan::{CteId, OltpPlan, Plan, Tag, WithPart};
 use sql_error::{SqlError, SqlResult};
@@ -20,17 +21,17 @@ pub async fn run_rows(plan: &Plan, tag: Tag, ctx: &Arc<ExecContext>) -> SqlResul
     // theirs small by boxing the others.
     match plan {
         Plan::Oltp(oltp) if distribution::may_place_scan(oltp, ctx) => {
-            Box::pin(run_scan(oltp, ctx)).await.map(Produced::Stream)
+            out_of_line(|| run_scan(oltp, ctx)).await.map(Produced::Stream)
         }
         Plan::Oltp(oltp) => oltp::execute(oltp, ctx).await.map(Produced::Stream),
-        Plan::Query(query) => Box::pin(rows::execute(query, ctx)).await.map(Produced::Stream),
+        Plan::Query(query) => out_of_line(|| rows::execute(query, ctx)).await.map(Produced::Stream),
         Plan::Write(write) => write::execute(write, ctx, None).await.map(Produced::Written),
         Plan::WithWrites { writes, body } => {
-            Box::pin(run_with_writes(writes, body, tag, ctx)).await
+            out_of_line(|| run_with_writes(writes, body, tag, ctx)).await
         }
         Plan::WithValues { first, queries, body } => {
-            let ctx = Box::pin(with_values(*first, queries, ctx)).await?;
-            Box::pin(run_rows(body, tag, &ctx)).await
+            let ctx = out_of_line(|| with_values(*first, queries, ctx)).await?;
+            out_of_line(|| run_rows(body, tag, &ctx)).await
         }
         _ => Err(SqlError::unsupported(format!("{} here", tag.0))),
     }
@@ -117,8 +118,8 @@ async fn run_after_writes(
             write::execute(write, ctx, Some(effects)).await.map(Produced::Written)
         }
         Plan::WithValues { first, queries, body } => {
-            let ctx = Box::pin(with_values(*first, queries, ctx)).await?;
-            Box::pin(run_after_writes(body, tag, &ctx, effects)).await
+            let ctx = out_of_line(|| with_values(*first, queries, ctx)).await?;
+            out_of_line(|| run_after_writes(body, tag, &ctx, effects)).await
         }
         _ => run_rows(plan, tag, ctx).await,
     }

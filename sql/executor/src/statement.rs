@@ -9,6 +9,7 @@ use crate::execution::ExecContext;
 use crate::explain;
 use crate::parts::{self, FirstPart};
 use crate::stream::{ColumnDesc, RowStream};
+use core_domain::out_of_line;
 use datum::Datum;
 use plan::{Plan, Planned, Tag, UtilityPlan};
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -41,17 +42,17 @@ pub async fn run_plan(
     };
     match &planned.plan {
         Plan::Explain(statement) => {
-            let lines = Box::pin(explain::execute(statement, &planned.uses, ctx)).await?;
+            let lines = out_of_line(|| explain::execute(statement, &planned.uses, ctx)).await?;
             let rows = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
             Ok(with_rows(RowStream::ready_tagged(rows, "EXPLAIN")))
         }
         Plan::Copy(statement) => {
-            Box::pin(copy::begin_out(statement, ctx)).await.map(Outcome::CopyOut)
+            out_of_line(|| copy::begin_out(statement, ctx)).await.map(Outcome::CopyOut)
         }
-        Plan::Utility(utility) => Box::pin(run_utility(utility, planned.tag, ctx)).await,
+        Plan::Utility(utility) => out_of_line(|| run_utility(utility, planned.tag, ctx)).await,
         other => {
             let produced = match first {
-                Some(first) => Box::pin(parts::run(other, planned.tag, ctx, first)).await?,
+                Some(first) => out_of_line(|| parts::run(other, planned.tag, ctx, first)).await?,
                 None => run_rows(other, planned.tag, ctx).await?,
             };
             let written = match produced {

@@ -53,6 +53,8 @@
 //! after a row or a notice of it has left; no plan outlives the catalog version that it was made for.
 //! No service is named here except through a trait of [`server::services`].
 
+#![recursion_limit = "256"]
+
 mod commands;
 mod conflict_details;
 mod connect;

@@ -24,8 +24,8 @@ use crate::session_core::identity::{Authority, role_name};
 use crate::state::Session;
 use crate::state::transaction::failed_block;
 use catalog::Catalog;
-use core_domain::ConsistencyLevel;
 use core_domain::time::cluster_micros;
+use core_domain::{ConsistencyLevel, out_of_line};
 use datum::{Datum, SqlType};
 use executor::stream::ColumnDesc;
 use interrupt::before_scanning;
@@ -83,7 +83,7 @@ impl Session {
                 templates::learn_template(self, &statement.text, planned);
             }
             Ok(_) => {}
-            Err(error) if !had_failed => Box::pin(fail_planning(self, error)).await,
+            Err(error) if !had_failed => out_of_line(|| fail_planning(self, error)).await,
             Err(_) => {}
         }
         self.noting(planned)
@@ -98,7 +98,7 @@ impl Session {
         let had_failed = self.txn.has_failed();
         let mut prepared = prepare_text(self, sql, param_oids).await;
         if let (Err(error), false) = (&mut prepared, had_failed) {
-            Box::pin(fail_planning(self, error)).await;
+            out_of_line(|| fail_planning(self, error)).await;
         }
         self.noting(prepared)
     }
@@ -254,7 +254,7 @@ async fn prepare_text(session: &mut Session, sql: &str, oids: &[u32]) -> SqlResu
             0 => SqlType::Unknown,
             oid => match SqlType::from_oid(oid) {
                 Some(ty) => ty,
-                None => Box::pin(defined_type(session, oid)).await?,
+                None => out_of_line(|| defined_type(session, oid)).await?,
             },
         });
     }
@@ -355,7 +355,7 @@ async fn renewed_plan(
         }
     }
     let Some(parsed) = prepared.to_plan_again()? else { return Ok((plan, true)) };
-    let renewed = Arc::new(Box::pin(session.bind(&parsed, &prepared.param_types)).await?);
+    let renewed = Arc::new(out_of_line(|| session.bind(&parsed, &prepared.param_types)).await?);
     let columns = renewed.planned.columns.as_deref().map(describe);
     let same = match (&columns, &prepared.columns) {
         (None, None) => true,

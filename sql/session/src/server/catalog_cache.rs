@@ -22,7 +22,7 @@ use core_domain::history::{Export, Versions};
 use core_domain::{
     ClusterVersion, ConsistencyLevel, Feature, KvError, KvLocks, KvReads, KvStore, LockMode,
     LockedValue, PointRead, ReadAt, ReadWish, ScanOptions, Span, StatementMode, Timestamp,
-    TxnOptions, WaitPolicy,
+    TxnOptions, WaitPolicy, out_of_line,
 };
 use parking_lot::{Mutex, RwLock};
 use sql_error::{SqlError, SqlResult};
@@ -113,8 +113,8 @@ impl CatalogCache {
             Some(catalog) if catalog.version() >= self.announced.load(Ordering::Acquire) => {
                 Ok(catalog)
             }
-            Some(known) => Ok(Box::pin(self.load_announced()).await.unwrap_or(known)),
-            None => Box::pin(self.first()).await,
+            Some(known) => Ok(out_of_line(|| self.load_announced()).await.unwrap_or(known)),
+            None => out_of_line(|| self.first()).await,
         }
     }
 
@@ -163,17 +163,23 @@ impl CatalogCache {
         let now = self.start.elapsed().as_millis() as u64;
         let age = now.saturating_sub(self.checked_at_ms.load(Ordering::Relaxed));
         if age > CHECK_INTERVAL.as_millis() as u64 && !self.checking.swap(true, Ordering::AcqRel) {
-            let cache = self.clone();
-            tokio::spawn(async move {
-                if let Err(error) = cache.refresh().await {
-                    tracing::debug!(
-                        target: "sql::server::catalog_cache",
-                        %error, "cannot look at the catalog version"
-                    );
-                }
-                cache.checking.store(false, Ordering::Release);
-            });
+            self.look_in_background();
         }
+    }
+
+    /// The task is large, and must not enlarge the stack frames of statements.
+    #[inline(never)]
+    fn look_in_background(self: &Arc<Self>) {
+        let cache = self.clone();
+        tokio::spawn(async move {
+            if let Err(error) = cache.refresh().await {
+                tracing::debug!(
+                    target: "sql::server::catalog_cache",
+                    %error, "cannot look at the catalog version"
+                );
+            }
+            cache.checking.store(false, Ordering::Release);
+        });
     }
 
     /// The version of [`known`](Self::known).

@@ -22,7 +22,7 @@ use catalog::{Catalog, Oid};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     CommitCheck, ConsistencyLevel, IsolationLevel, KvResult, KvTransaction, ReplicationMode,
-    SavepointId, SavepointKind, Timestamp, TxnId, TxnOptions,
+    SavepointId, SavepointKind, Timestamp, TxnId, TxnOptions, out_of_line,
 };
 use datum::TypeContext;
 use ddl::AtCommit;
@@ -188,7 +188,7 @@ impl Transaction {
     pub(crate) async fn await_rollback(&mut self) {
         if let Some(task) = self.rollback.take() {
             // The task goes on if the wait is interrupted.
-            let _ = Box::pin(wait_limit::within(ROLLBACK_WAIT_MIN, task)).await;
+            let _ = out_of_line(|| wait_limit::within(ROLLBACK_WAIT_MIN, task)).await;
         }
     }
 

@@ -53,7 +53,9 @@ use crate::transaction::{
 use crate::{conflict_details, routines};
 use async_trait::async_trait;
 use catalog::Privileges;
-use core_domain::{ConsistencyLevel, Guarantee, KvTransaction, RoundTrips};
+use core_domain::{
+    ConsistencyLevel, Guarantee, KvTransaction, RoundTrips, box_in_place, out_of_line,
+};
 use datum::Datum;
 use executor::execution::ExecContext;
 use executor::parts::FirstPart;
@@ -65,6 +67,7 @@ use settings::Actor;
 use sql_base::Row;
 use sql_base::limits::Deadline;
 use sql_error::{SqlError, SqlResult};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use unavailable::explain_damage;
@@ -138,7 +141,7 @@ impl Session {
         self.core.knows_epoch.store(false, std::sync::atomic::Ordering::Release);
         self.core.statement_writes.store(false, std::sync::atomic::Ordering::Release);
         if self.core.advisory.is_in_use() {
-            Box::pin(self.core.advisory.check()).await?;
+            out_of_line(|| self.core.advisory.check()).await?;
         }
         if params.len() != prepared.param_types.len() {
             return Err(SqlError::new(
@@ -152,10 +155,10 @@ impl Session {
         }
         // COMMIT and its kin must work whatever the catalog says.
         let plan = match &prepared.plan().planned.plan {
-            Plan::Txn(txn) => return Box::pin(control::control(self, txn)).await,
+            Plan::Txn(txn) => return out_of_line(|| control::control(self, txn)).await,
             // These take no snapshot, at which they would learn of a newer catalog.
             Plan::Ranges(_) | Plan::Utility(UtilityPlan::LockTable { .. }) => {
-                Box::pin(self.catalog_for_checks()).await?;
+                out_of_line(|| self.catalog_for_checks()).await?;
                 planning::plan_to_run(self, prepared).await?
             }
             _ => planning::plan_to_run(self, prepared).await?,
@@ -173,11 +176,11 @@ impl Session {
             return Err(error.clone());
         }
         if self.portals.unstarted_queries().next().is_some() {
-            Box::pin(portal::start_queries_before(self, plan)).await?;
+            out_of_line(|| portal::start_queries_before(self, plan)).await?;
         }
         suspended::read_before_writes(self, plan).await?;
         if self.txn.deferred_locks.is_some() {
-            Box::pin(settle::settle_before(self, plan)).await?;
+            out_of_line(|| settle::settle_before(self, plan)).await?;
         }
         if self.exported.is_some() && acts_beside_commit(&plan.planned.plan) {
             self.core.permit_effect().await?;
@@ -185,40 +188,40 @@ impl Session {
         let columns = &prepared.columns;
         match &plan.planned.plan {
             Plan::Empty => Ok(Outcome::Empty),
-            Plan::Txn(txn) => Box::pin(control::control(self, txn)).await,
+            Plan::Txn(txn) => out_of_line(|| control::control(self, txn)).await,
             Plan::Session(command) => {
-                Box::pin(command::session_command(self, command, columns)).await
+                out_of_line(|| command::session_command(self, command, columns)).await
             }
             Plan::Prepare(prepare) => {
-                Box::pin(command::prepare_command(self, prepare, &prepared.text)).await
+                out_of_line(|| command::prepare_command(self, prepare, &prepared.text)).await
             }
-            Plan::Execute(execute) => Box::pin(command::execute_command(self, execute)).await,
+            Plan::Execute(execute) => out_of_line(|| command::execute_command(self, execute)).await,
             Plan::Explain(explain) if matches!(explain.plan.plan, Plan::Execute(_)) => {
-                Box::pin(command::explain_execute(self, explain)).await
+                out_of_line(|| command::explain_execute(self, explain)).await
             }
             Plan::Deallocate(name) => self.prepared.deallocate(name.as_deref()),
             Plan::DeclareCursor(cursor) => {
-                Box::pin(cursor::declare_cursor(self, cursor, plan, prepared, params)).await
+                out_of_line(|| cursor::declare_cursor(self, cursor, plan, prepared, params)).await
             }
-            Plan::Fetch(fetch) => Box::pin(self.fetch(fetch)).await,
+            Plan::Fetch(fetch) => out_of_line(|| self.fetch(fetch)).await,
             Plan::CloseCursor(name) => self.portals.close_cursor(name.as_deref()),
             Plan::Listen(_) | Plan::Unlisten(_) | Plan::Notify { .. } => {
-                Box::pin(notifications::notification_command(self, &plan.planned.plan)).await
+                out_of_line(|| notifications::notification_command(self, &plan.planned.plan)).await
             }
             Plan::Utility(UtilityPlan::LockTable { .. }) => {
-                Box::pin(lock_table::lock_named_tables(self, plan, prepared)).await
+                out_of_line(|| lock_table::lock_named_tables(self, plan, prepared)).await
             }
             Plan::Ranges(ranges) => {
-                Box::pin(ranges::arrange_ranges(self, ranges, plan.planned.tag)).await
+                out_of_line(|| ranges::arrange_ranges(self, ranges, plan.planned.tag)).await
             }
             Plan::Job(job) => {
-                Box::pin(job_command(self, job, plan.planned.tag, columns.as_ref())).await
+                out_of_line(|| job_command(self, job, plan.planned.tag, columns.as_ref())).await
             }
             Plan::Ddl(_) if !self.routines.is_nested() => {
-                Box::pin(change_job::run_change(self, plan, prepared, params)).await
+                out_of_line(|| change_job::run_change(self, plan, prepared, params)).await
             }
             Plan::Copy(copy) if matches!(copy.direction, CopyDirection::From(_)) => {
-                Box::pin(copying::begin_copy_in(self, plan, prepared)).await
+                out_of_line(|| copying::begin_copy_in(self, plan, prepared)).await
             }
             Plan::Oltp(_)
             | Plan::Query(_)
@@ -245,7 +248,7 @@ impl Session {
         let (plan, ctx) = match &plan.planned.plan {
             Plan::Ddl(_) => {
                 let begun = ddl.insert(Box::new(
-                    Box::pin(schema_locks::begin_ddl(self, plan, prepared, params)).await?,
+                    out_of_line(|| schema_locks::begin_ddl(self, plan, prepared, params)).await?,
                 ));
                 (begun.plan.clone(), begun.ctx.clone())
             }
@@ -257,7 +260,7 @@ impl Session {
         };
         let reserves = !plan.sequence_calls.is_empty() && self.server.kv.are_counters_remote();
         let _reserving = match reserves {
-            true => Some(Box::pin(point_sequences::reserve_values(self, &plan, &ctx)).await?),
+            true => Some(out_of_line(|| point_sequences::reserve_values(self, &plan, &ctx)).await?),
             false => None,
         };
         let recent = ctx.is_recent.then(RoundTrips::current);
@@ -269,9 +272,10 @@ impl Session {
             .first_part
             .map(|rows| FirstPart { rows, is_last: alone || self.routines.is_nested() });
         let outcome = if let (Plan::Ddl(statement), Some(begun)) = (&plan.planned.plan, ddl) {
+            let source = Source::of(prepared)?;
             tokio::select! {
                 biased;
-                result = Box::pin(event_triggers::run_command(self, *begun, Source::of(prepared)?)) => {
+                result = out_of_line(|| event_triggers::run_command(self, *begun, source)) => {
                     let outcome = result?;
                     if !statement.is_local() {
                         schema::audit_at_commit(self, statement, prepared);
@@ -281,19 +285,21 @@ impl Session {
                 error = limits => Err(error),
             }
         } else if explain::explained(&plan.planned.plan).is_some() {
-            Box::pin(explain::explain_change(self, &plan, &ctx, prepared)).await
+            out_of_line(|| explain::explain_change(self, &plan, &ctx, prepared)).await
         } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
-            Box::pin(routines::run_procedural(self, &plan.planned, columns, &ctx)).await
+            out_of_line(|| routines::run_procedural(self, &plan.planned, columns, &ctx)).await
         } else if plan.calls_routines && !self.routines.is_nested() {
             // Routines can run only while the session is lent, so the client gets no row before the last of its part is made.
             let first = first.filter(|_| !executor::stream::locks_rows(&plan.planned.plan));
-            let whole = Box::pin(self.lending(async {
-                let mut outcome = run_plan(&plan.planned, &columns, &ctx, first).await?;
-                if let Some(rows) = rows_to_come(&mut outcome) {
-                    rows.read_ahead().await?;
-                }
-                Ok(outcome)
-            }));
+            let whole = out_of_line(|| {
+                self.lending(async {
+                    let mut outcome = run_plan(&plan.planned, &columns, &ctx, first).await?;
+                    if let Some(rows) = rows_to_come(&mut outcome) {
+                        rows.read_ahead().await?;
+                    }
+                    Ok(outcome)
+                })
+            });
             tokio::select! {
                 biased;
                 result = whole => result,
@@ -305,15 +311,17 @@ impl Session {
             Ok(outcome)
         } else {
             let _loan = plan.calls_routines.then(|| self.lend());
+            // `select!` would copy the future.
+            let running = pin!(run_plan(&plan.planned, &columns, &ctx, first));
             tokio::select! {
                 biased;
-                result = run_plan(&plan.planned, &columns, &ctx, first) => result,
+                result = running => result,
                 error = limits => Err(error),
             }
         };
         let (mut outcome, seen) = match recent {
             Some(trips) => {
-                Box::pin(recent::finish_recent(self, outcome, &plan, &ctx, trips)).await?
+                out_of_line(|| recent::finish_recent(self, outcome, &plan, &ctx, trips)).await?
             }
             None => (outcome?, ctx.snapshot),
         };
@@ -400,7 +408,7 @@ impl Session {
     /// If the session's block has failed outside of `execute`, as while rows were sent: what it holds is free.
     pub async fn free_what_failed(&mut self) {
         if self.txn.has_failed() {
-            Box::pin(self.give_back()).await;
+            out_of_line(|| self.give_back()).await;
         }
     }
 
@@ -432,7 +440,7 @@ fn execute_boxed<'a>(
     prepared: &'a Arc<Prepared>,
     params: Vec<Datum>,
 ) -> BoxFuture<'a, SqlResult<Outcome>> {
-    Box::pin(execute_noted(session, prepared, params))
+    box_in_place(move || execute_noted(session, prepared, params))
 }
 
 async fn execute_noted(
@@ -452,9 +460,10 @@ async fn execute_noted(
     session.carry_out_setting_requests();
     session.core.drop_ordered_values();
     if let Err(error) = &mut outcome {
-        Box::pin(lost_race::name_the_winner(&session.txn, &session.core, error, limits)).await;
+        out_of_line(|| lost_race::name_the_winner(&session.txn, &session.core, error, limits))
+            .await;
         if !had_failed {
-            Box::pin(session.blame_lost_table_lock(error)).await;
+            out_of_line(|| session.blame_lost_table_lock(error)).await;
         }
     }
     let mut outcome = outcome.map_err(|error| {
@@ -480,7 +489,7 @@ async fn execute_noted(
         session.abort().await;
     }
     if outcome.is_err() && !had_failed {
-        Box::pin(session.give_back()).await;
+        out_of_line(|| session.give_back()).await;
     }
     if let (Err(error), Some(_)) = (&mut outcome, &shown) {
         // It would point into the template.

@@ -9,6 +9,7 @@ use crate::session_core::{NoticeMark, SessionCore};
 use crate::state::transaction::{Block, Transaction};
 use crate::state::{Bets, Session};
 use crate::transaction::lost_race;
+use core_domain::out_of_line;
 use datum::Datum;
 use executor::statement::Outcome;
 use locks::advisory::{SessionLocks, are_waited_for};
@@ -37,7 +38,8 @@ impl Session {
     ) -> SqlResult<Outcome> {
         if self.txn.block == Block::None
             && plan.point.is_some()
-            && let Some(outcome) = Box::pin(point::await_point(self, prepared, &params)).await?
+            && let Some(outcome) =
+                out_of_line(|| point::await_point(self, prepared, &params)).await?
         {
             return Ok(outcome);
         }
@@ -72,14 +74,14 @@ impl Session {
                 self.abort().await;
             }
             if attempt == ATTEMPTS_MAX
-                || !Box::pin(may_pass(self, &error, &locked_before, notices)).await
+                || !out_of_line(|| may_pass(self, &error, &locked_before, notices)).await
             {
                 return Err(error);
             }
             if let Some(start) = &start {
-                return_to(self, start).await;
+                out_of_line(|| return_to(self, start)).await;
             }
-            back_off(self, &error, attempt).await;
+            out_of_line(|| back_off(self, &error, attempt)).await;
         }
     }
 }

@@ -26,7 +26,7 @@ use catalog::temporary::is_temporary;
 use core_domain::time::cluster_micros;
 use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, KvStatements, KvTransaction, ReadAt, ReadWish,
-    ReplicationMode, Span, StatementMode, Timestamp, TxnSettings,
+    ReplicationMode, Span, StatementMode, Timestamp, TxnSettings, out_of_line,
 };
 use datum::Datum;
 use executor::execution::ExecContext;
@@ -80,18 +80,18 @@ async fn begin_with_current_plan(
         let (kv, snapshot) = take_snapshot(session, &plan, chosen.as_deref()).await?;
         // In this order: a newer catalog may come in between.
         let is_known = !session.server.catalog.is_outdated()
-            || Box::pin(learn_schema(session, &*kv, &plan, snapshot)).await?;
+            || out_of_line(|| learn_schema(session, &*kv, &plan, snapshot)).await?;
         let is_current = is_on_known_catalog(&session.server, &plan);
         if is_current && (is_known || is_kept) {
             break (kv, snapshot);
         }
         if has_ceiling && !is_known {
-            Box::pin(pause_for_catalog(session)).await?;
+            out_of_line(|| pause_for_catalog(session)).await?;
         }
         // The transaction's first snapshot may be older than the new schema, or newer than the known one.
         let needs_snapshot = keeps_snapshot && !is_kept;
         match (needs_snapshot, session.txn.has_locked_tables) {
-            (true, false) => lost_race::begin_block_again(session).await,
+            (true, false) => out_of_line(|| lost_race::begin_block_again(session)).await,
             (true, true) if is_known => is_kept = true,
             (true, true) => return Err(concurrent_schema_change()),
             (false, _) => {}
@@ -103,7 +103,7 @@ async fn begin_with_current_plan(
     // A schema change that failed after a savepoint may have taken the snapshot.
     let is_older = || keeps_snapshot && session.server.catalog.last_change() > snapshot;
     if is_first && (is_kept || is_older()) {
-        Box::pin(find_snapshot_catalog(session, &plan, snapshot)).await?;
+        out_of_line(|| find_snapshot_catalog(session, &plan, snapshot)).await?;
     }
     note_snapshot(session, &*kv, &plan);
     let plan = snapshot_schema::fit_to_snapshot(session, plan, prepared)?;
@@ -192,10 +192,11 @@ async fn hold_tables(
     loop {
         let kv = open_transaction(session, &plan).await?;
         if session.txn.deferred_locks.is_some() {
-            Box::pin(settle::settle_for(session, &plan.held_tables())).await?;
+            let tables = plan.held_tables();
+            out_of_line(|| settle::settle_for(session, &tables)).await?;
         }
         if !plan.exclusive_tables.is_empty() {
-            Box::pin(lock_table::hold_read_mostly(session, &plan, &*kv)).await?;
+            out_of_line(|| lock_table::hold_read_mostly(session, &plan, &*kv)).await?;
         }
         let chosen = choose_partitions(session, &plan, params);
         let (shared_tables, read_tables) = match &chosen {
@@ -219,7 +220,7 @@ async fn hold_tables(
             }
         }
         if session.txn.guards.as_ref().is_some_and(TableGuards::has_changed) {
-            Box::pin(lock_table::follow_changed_tables(session, false)).await?;
+            out_of_line(|| lock_table::follow_changed_tables(session, false)).await?;
         }
         // A plan on the transaction's own catalog is in no cache, so it would be bound again.
         if session.txn.catalog.is_some() && is_on_known_catalog(&session.server, &plan) {
@@ -258,7 +259,7 @@ pub(super) async fn open_transaction(
         session.start_transaction(cluster_micros());
     }
     if let Some(text) = &plan.planned.as_of {
-        Box::pin(past::read_past(session, text)).await?;
+        out_of_line(|| past::read_past(session, text)).await?;
     }
     if session.txn.read_only
         && plan.planned.plan.writes()
@@ -293,7 +294,7 @@ pub(crate) async fn await_own_hints(session: &mut Session) -> SqlResult<()> {
     let (core, limits, started) = (session.core.clone(), session.limits(), Instant::now());
     let awaited = tokio::select! {
         biased;
-        awaited = Box::pin(provisional::await_dots(session)) => awaited,
+        awaited = out_of_line(|| provisional::await_dots(session)) => awaited,
         error = core.limit_reached(limits) => Err(error),
     };
     session.causal.dots_awaited = started.elapsed();
@@ -342,7 +343,7 @@ pub(crate) async fn begin_statement(
 ) -> SqlResult<Arc<ExecContext>> {
     let (kv, snapshot) = take_snapshot(session, plan, None).await?;
     if session.txn.snapshot_catalog.is_none() && session.txn.isolation.keeps_snapshot() {
-        Box::pin(find_snapshot_catalog(session, plan, snapshot)).await?;
+        out_of_line(|| find_snapshot_catalog(session, plan, snapshot)).await?;
     }
     note_snapshot(session, &*kv, plan);
     exec_context(session, kv, snapshot, plan, params, None)
@@ -361,7 +362,7 @@ async fn take_snapshot(
         && (session.effective.consistency != ConsistencyLevel::Eventual
             || is_raft && plan.meets_hints()?)
     {
-        await_own_hints(session).await?;
+        out_of_line(|| await_own_hints(session)).await?;
     }
     let recent = recent::try_begin_recent(session, &*kv, plan, is_raft);
     if !session.routines.is_nested() {
@@ -412,7 +413,7 @@ pub(crate) async fn begin_read(
     let begun = kv.begin_statement(StatementMode::Read(&wish, spans)).await;
     // One slow answer is enough to set a ceiling, so it does not prove that this node is cut off.
     if let (Err(KvError::Behind(_)), Some(deadline)) = (&begun, deadline)
-        && Box::pin(session.server.catalog.lift_ceiling(deadline)).await
+        && out_of_line(|| session.server.catalog.lift_ceiling(deadline)).await
     {
         wish.ceiling = None;
         return kv.begin_statement(StatementMode::Read(&wish, spans)).await;

@@ -24,7 +24,9 @@ use crate::state::transaction::Transaction;
 use catalog::Catalog;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::probes::CodeProbe;
-use core_domain::{CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp};
+use core_domain::{
+    CommitCheck, ConsistencyLevel, IsolationLevel, KvTransaction, Timestamp, out_of_line,
+};
 use executor::execution::ExecContext;
 use locks::Requester;
 use plan::Plan;
@@ -71,11 +73,11 @@ pub(crate) async fn rely_on_tables(
     let writes = matches!(plan.planned.plan, Plan::Write(_));
     session.core.statement_writes.store(writes, Ordering::Release);
     if session.txn.has_unproved_locks(session.server.catalog.last_change()) {
-        Box::pin(
+        out_of_line(|| {
             session
                 .txn
-                .prove_tables(&*ctx.txn, snapshot_schema::schema_since(&session.server, plan)),
-        )
+                .prove_tables(&*ctx.txn, snapshot_schema::schema_since(&session.server, plan))
+        })
         .await?;
     }
     let Some(guards) = session.txn.guards.as_mut().filter(|guards| guards.has_unused()) else {
@@ -95,7 +97,7 @@ pub(crate) async fn rely_on_tables(
     if guards.try_rely(at) {
         return Ok(true);
     }
-    Ok(Box::pin(rely_after_waiting(session, &*ctx.txn, at, true)).await?.is_none())
+    Ok(out_of_line(|| rely_after_waiting(session, &*ctx.txn, at, true)).await?.is_none())
 }
 
 /// `None` if no recorded lock is in the way, so that the transaction relies on its locks from `at` on. Otherwise whether
@@ -126,20 +128,20 @@ pub(super) async fn rely_after_waiting(
 /// What may wait or fail before the commit. Returns the catalog that the commit will store, if the schema changes.
 pub(super) async fn prepare_commit(session: &mut Session) -> SqlResult<Option<Arc<Catalog>>> {
     if session.txn.deferred_locks.is_some() {
-        Box::pin(settle::settle(session)).await?;
+        out_of_line(|| settle::settle(session)).await?;
     }
     if session.txn.has_locked_tables {
-        Box::pin(lock_table::confirm_table_locks(&session.txn, &session.server)).await?;
+        out_of_line(|| lock_table::confirm_table_locks(&session.txn, &session.server)).await?;
     }
     if session.core.advisory.is_in_use() {
-        Box::pin(session.core.advisory.prove()).await?;
+        out_of_line(|| session.core.advisory.prove()).await?;
     }
     if session.txn.catalog.is_none() {
         return Ok(None);
     }
-    let catalog = Box::pin(session.write_catalog()).await?;
+    let catalog = out_of_line(|| session.write_catalog()).await?;
     if let Some((job, kv)) = session.job.as_ref().zip(session.txn.kv.as_deref()) {
-        Box::pin(job.commit_with(kv, session.txn.at_commit.keeps_staged)).await?;
+        out_of_line(|| job.commit_with(kv, session.txn.at_commit.keeps_staged)).await?;
     }
     Ok(catalog)
 }

@@ -3,6 +3,7 @@
 use crate::state::Session;
 use crate::state::transaction::Block;
 use catalog::{Catalog, TableDescriptor};
+use core_domain::out_of_line;
 use executor::execution::ExecContext;
 use executor::write::{deferred, deferred_unique, exclusion, fire_deferred};
 use sql_error::{SqlError, SqlResult};
@@ -85,7 +86,7 @@ pub(crate) async fn check_deferred(
     if !core.deferred.lock().triggers.is_empty() {
         tokio::select! {
             biased;
-            fired = Box::pin(fire_deferred_triggers(session, constraints)) => fired?,
+            fired = out_of_line(|| fire_deferred_triggers(session, constraints)) => fired?,
             error = core.limit_reached(limits) => return Err(error),
         }
     }

@@ -10,7 +10,9 @@ use crate::state::transaction::{
 };
 use core_domain::prepared::{Verdict, name_key};
 use core_domain::time::cluster_micros;
-use core_domain::{Key, KvError, SavepointKind, Timestamp, TxnId, TxnSettings, record};
+use core_domain::{
+    Key, KvError, SavepointKind, Timestamp, TxnId, TxnSettings, out_of_line, record,
+};
 use ddl::AtCommit;
 use executor::deferred::Deferred;
 use executor::statement::Outcome;
@@ -186,16 +188,7 @@ impl Session {
 
     /// Rolls back whatever is there.
     pub async fn abort(&mut self) {
-        let mut txn = std::mem::take(&mut self.txn);
-        if let Some(kv) = &txn.kv {
-            // Its client may have been told of it, as of a duplicate.
-            self.causal.saw(&self.server, kv.summary().newest_met);
-            kv.rollback().await;
-        }
-        txn.await_rollback().await;
-        txn.release_tables().await;
-        self.core.advisory.end_transaction().await;
-        after_rollback(self);
+        out_of_line(|| roll_back(self)).await;
     }
 }
 
@@ -247,19 +240,21 @@ pub(crate) async fn control(session: &mut Session, plan: &TxnPlan) -> SqlResult<
     }
     let tag = match plan {
         TxnPlan::Begin(modes) => session.begin(modes)?,
-        TxnPlan::BeginPast { modes, as_of } => past::begin_past(session, modes, as_of).await?,
+        TxnPlan::BeginPast { modes, as_of } => {
+            out_of_line(|| past::begin_past(session, modes, as_of)).await?
+        }
         TxnPlan::Commit { chain } => commit_command(session, *chain).await?,
         TxnPlan::Rollback { chain } => rollback_command(session, *chain).await?,
-        TxnPlan::Prepare(name) => Box::pin(prepare_transaction(session, name)).await?,
+        TxnPlan::Prepare(name) => out_of_line(|| prepare_transaction(session, name)).await?,
         TxnPlan::CommitPrepared(name) => {
-            Box::pin(two_phase::finish_prepared(session, name, Verdict::Commit)).await?
+            out_of_line(|| two_phase::finish_prepared(session, name, Verdict::Commit)).await?
         }
         TxnPlan::RollbackPrepared(name) => {
-            Box::pin(two_phase::finish_prepared(session, name, Verdict::Rollback)).await?
+            out_of_line(|| two_phase::finish_prepared(session, name, Verdict::Rollback)).await?
         }
         TxnPlan::Savepoint(name) => savepoint(session, name)?,
         TxnPlan::Release(name) => session.txn.release_savepoint(name)?,
-        TxnPlan::RollbackTo(name) => rollback_to(session, name).await?,
+        TxnPlan::RollbackTo(name) => out_of_line(|| rollback_to(session, name)).await?,
         TxnPlan::SetTransaction(modes) => {
             if session.txn.block == Block::None {
                 session.core.notice(SqlError::warning(
@@ -271,13 +266,16 @@ pub(crate) async fn control(session: &mut Session, plan: &TxnPlan) -> SqlResult<
             }
             "SET"
         }
-        TxnPlan::SetSnapshot(id) => session.import_snapshot(id).await.map(|()| "SET")?,
+        TxnPlan::SetSnapshot(id) => {
+            out_of_line(|| session.import_snapshot(id)).await.map(|()| "SET")?
+        }
         TxnPlan::SetSessionCharacteristics(modes) => {
             set_characteristics(session, modes)?;
             "SET"
         }
         TxnPlan::SetConstraints { names, deferred } => {
-            constraints::set_constraints(session, names.as_deref(), *deferred).await?;
+            out_of_line(|| constraints::set_constraints(session, names.as_deref(), *deferred))
+                .await?;
             "SET CONSTRAINTS"
         }
     };
@@ -409,7 +407,8 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
     }
     let mut prepared = None;
     if let Some(name) = name {
-        let described = Box::pin(two_phase::describe_prepared(session, name)).await.map(Box::new);
+        let described =
+            out_of_line(|| two_phase::describe_prepared(session, name)).await.map(Box::new);
         match described {
             Ok(described) => prepared = Some(described),
             Err(error) => {
@@ -468,7 +467,7 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
                 if matches!(error, KvError::OutcomeUnknown { .. })
                     && let Some(announced) = announced
                 {
-                    Box::pin(notifications::perhaps_announced(session, announced)).await;
+                    out_of_line(|| notifications::perhaps_announced(session, announced)).await;
                 }
                 if let (KvError::OutcomeUnknown { .. }, Some(own)) =
                     (&error, session.core.proxied.get())
@@ -514,7 +513,7 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
     };
     let begun: Vec<u32> = txn.at_commit.changed_sequences.iter().filter(is_old).copied().collect();
     if !begun.is_empty() {
-        Box::pin(session.server.forget_numbers(&begun)).await;
+        out_of_line(|| session.server.forget_numbers(&begun)).await;
     }
     // The next statement must see the new schema before the tables are free again.
     if let Some(guards) = guards {
@@ -525,13 +524,26 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
     session.core.settings.lock().commit();
     end_block(session);
     if let Some(announced) = announced {
-        Box::pin(notifications::finish_announcement(session, announced)).await;
+        out_of_line(|| notifications::finish_announcement(session, announced)).await;
     }
     session.reporter().note_commit(has_written || name.is_some());
     if !analyses.is_empty() {
-        Box::pin(statistics::save_analyses(session, analyses)).await;
+        out_of_line(|| statistics::save_analyses(session, analyses)).await;
     }
     Ok(())
+}
+
+async fn roll_back(session: &mut Session) {
+    let mut txn = std::mem::take(&mut session.txn);
+    if let Some(kv) = &txn.kv {
+        // Its client may have been told of it, as of a duplicate.
+        session.causal.saw(&session.server, kv.summary().newest_met);
+        kv.rollback().await;
+    }
+    txn.await_rollback().await;
+    txn.release_tables().await;
+    session.core.advisory.end_transaction().await;
+    after_rollback(session);
 }
 
 /// Deferred triggers may open cursors WITH HOLD, and the functions of those may defer more.

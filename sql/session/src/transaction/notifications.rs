@@ -16,7 +16,7 @@ use crate::server::Server;
 use crate::session_core::SessionCore;
 use crate::state::Session;
 use crate::state::transaction::{Block, Transaction};
-use core_domain::{DomainEvent, KvTransaction, TxnOptions};
+use core_domain::{DomainEvent, KvTransaction, TxnOptions, out_of_line};
 use executor::statement::Outcome;
 use plan::Plan;
 use sql_error::{SqlError, SqlResult};
@@ -134,14 +134,12 @@ pub(super) async fn announce(session: &mut Session) -> SqlResult<Option<Announce
     }
     let isolation = session.txn.isolation;
     let (core, limits) = (session.core.clone(), session.limits());
-    let prepared = Box::pin(async {
-        tokio::select! {
-            biased;
-            prepared = prepare_announcement(session) => prepared,
-            error = core.limit_reached(limits) => Err(error),
-        }
-    });
-    match prepared.await {
+    let prepared = tokio::select! {
+        biased;
+        prepared = out_of_line(|| prepare_announcement(session)) => prepared,
+        error = core.limit_reached(limits) => Err(error),
+    };
+    match prepared {
         Ok(announced) => Ok(Some(announced)),
         Err(error) => {
             session.abort().await;

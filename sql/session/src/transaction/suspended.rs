@@ -2,6 +2,7 @@
 
 use crate::prepared::VersionedPlan;
 use crate::state::Session;
+use core_domain::out_of_line;
 use executor::parts::PART_ROWS_MAX;
 use executor::stream::RowStream;
 use executor::suspended::Suspended;
@@ -23,7 +24,7 @@ impl Session {
     pub async fn refill(&mut self, rows: &mut RowStream, wanted: usize) -> SqlResult<()> {
         let Some(query) = rows.awaited() else { return Ok(()) };
         let kept = Kept::new();
-        let more = Box::pin(resume(self, &query, wanted.min(PART_ROWS_MAX), &kept)).await;
+        let more = out_of_line(|| resume(self, &query, wanted.min(PART_ROWS_MAX), &kept)).await;
         // In a routine, an exception handler may catch the error.
         let more = if self.routines.is_nested() { more } else { self.noting(more) };
         more.map(|more| rows.refill(more, kept))
@@ -78,7 +79,7 @@ pub(crate) async fn read_before_writes(
     };
     while let Some(query) = session.txn.suspended.take_reader(is_written) {
         let limits = session.limits();
-        let has_read = Box::pin(run_suspended(session, query.read_rest(limits))).await?;
+        let has_read = out_of_line(|| run_suspended(session, query.read_rest(limits))).await?;
         if !has_read && session.txn.finishable().any(|own| own.is(&query)) {
             finish_query(session, &query).await?;
         }
@@ -88,7 +89,7 @@ pub(crate) async fn read_before_writes(
 
 async fn finish_query(session: &mut Session, query: &Suspended) -> SqlResult<()> {
     let limits = session.limits();
-    Box::pin(run_suspended(session, query.finish(limits))).await
+    out_of_line(|| run_suspended(session, query.finish(limits))).await
 }
 
 async fn run_suspended<T>(
