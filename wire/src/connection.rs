@@ -26,6 +26,7 @@ use crate::proxied::reports::{Asked, Escort, TICKET_RENEWAL};
 use crate::proxy_protocol::Report;
 use crate::serve::goodbye;
 use crate::startup::Opened;
+use core_domain::out_of_line;
 use datum::Datum;
 use frontend::{Formats, Message};
 use futures::FutureExt as _;
@@ -123,7 +124,7 @@ impl Connection {
         tokio::pin!(drain_begins);
         let mut renewal =
             self.escort.is_some().then(|| Box::pin(tokio::time::sleep(TICKET_RENEWAL)));
-        Box::pin(self.begin()).await?;
+        out_of_line(|| self.begin()).await?;
         let mut idle_since = None;
         loop {
             // Not into a pipeline's unfinished answers.
@@ -180,21 +181,21 @@ impl Connection {
                 && frame.tag != b'd'
             {
                 self.session.fail();
-                Box::pin(self.undecodable(frame.tag, SqlError::from(refusal).into())).await
+                out_of_line(|| self.undecodable(frame.tag, SqlError::from(refusal).into())).await
             } else if begins_transaction
                 && self.session.needs_admission()
-                && let Err(error) = Box::pin(self.session.await_admission()).await
+                && let Err(error) = out_of_line(|| self.session.await_admission()).await
             {
                 match is_fatal(&error) {
                     true => Err(error.into()),
-                    false => Box::pin(self.undecodable(frame.tag, error.into())).await,
+                    false => out_of_line(|| self.undecodable(frame.tag, error.into())).await,
                 }
             } else if encoding.needs_conversion()
                 && !self.extended.skipping
                 && let Err(error) = convert_texts(&mut frame, encoding)
             {
                 self.session.fail();
-                Box::pin(self.undecodable(frame.tag, error.into())).await
+                out_of_line(|| self.undecodable(frame.tag, error.into())).await
             } else {
                 match self.answer_at_once(&frame) {
                     Some(answered) => answered.map(|()| Next::Continue),
@@ -207,7 +208,7 @@ impl Connection {
                 Err(Failure::Statement(error)) if is_fatal(&error) => return Err(error.into()),
                 Err(Failure::Statement(error)) => {
                     self.send_error(error);
-                    Box::pin(self.free_locks_after_error()).await;
+                    out_of_line(|| self.free_locks_after_error()).await;
                     // Some clients wait for it before they send Sync.
                     self.flush_idle(None).await?;
                 }
@@ -238,12 +239,12 @@ impl Connection {
             Ok(message) => message,
             Err(malformed) => {
                 self.session.fail();
-                return self.undecodable(frame.tag, malformed.into()).await;
+                return out_of_line(|| self.undecodable(frame.tag, malformed.into())).await;
             }
         };
         match message {
             Message::Query(sql) => {
-                Box::pin(self.simple_query(sql)).await?;
+                out_of_line(|| self.simple_query(sql)).await?;
                 self.ready().await?;
             }
             Message::Sync => {
@@ -255,8 +256,8 @@ impl Connection {
             // What is left of a COPY whose end the client has not heard of yet.
             Message::CopyData | Message::CopyDone | Message::CopyFail(_) => {}
             Message::FunctionCall { function, arguments } => {
-                let result = Box::pin(self.call_function(function, &arguments)).await;
-                Box::pin(self.report_failure(result)).await?;
+                let result = out_of_line(|| self.call_function(function, &arguments)).await;
+                out_of_line(|| self.report_failure(result)).await?;
                 self.ready().await?;
             }
             Message::Password => {
@@ -268,7 +269,7 @@ impl Connection {
             | Message::Execute { .. }
             | Message::Close { .. }) => {
                 self.extended.in_pipeline = true;
-                if let Err(failure) = Box::pin(self.extended_message(extended)).await {
+                if let Err(failure) = out_of_line(|| self.extended_message(extended)).await {
                     self.extended.skipping = true;
                     return Err(failure);
                 }
@@ -320,7 +321,9 @@ impl Connection {
     }
 
     async fn simple_statements(&mut self, sql: &str) -> Result<(), Failure> {
-        if self.session.is_for_replication() && Box::pin(self.replication_command(sql)).await? {
+        if self.session.is_for_replication()
+            && out_of_line(|| self.replication_command(sql)).await?
+        {
             return Ok(());
         }
         let (mut began, parent) = (Instant::now(), TraceParent::of_sql(sql));
@@ -396,8 +399,8 @@ impl Connection {
                 Ok(Ended::Complete(rows.tag().into()))
             }
             Outcome::Complete { tag } => Ok(Ended::Complete(tag.into())),
-            Outcome::CopyIn(copy) => self.copy_in(copy).await,
-            Outcome::CopyOut(copy) => self.copy_out(copy).await,
+            Outcome::CopyIn(copy) => out_of_line(|| self.copy_in(copy)).await,
+            Outcome::CopyOut(copy) => out_of_line(|| self.copy_out(copy)).await,
             Outcome::Empty => Ok(Ended::Empty),
         }
     }

@@ -13,11 +13,13 @@ use crate::failure::Failure;
 use crate::pipeline::Held;
 use crate::proxied::reports::Asked;
 use crate::rows;
+use core_domain::out_of_line;
 use datum::SqlType;
 use frontend::{Bind, Formats, Message, Target};
 use sql::{
     Answer, Measurement, Outcome, Portal, Prepared, Run, SqlError, Start, TransactionStatus,
 };
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use telemetry::{TraceParent, trace};
@@ -313,8 +315,11 @@ impl Connection {
         let measurement =
             measurement.unwrap_or_else(|| self.session.start_statement(&portal.prepared, start));
         let had_failed = self.session.status() == TransactionStatus::Failed;
-        let running = self.run_portal(name, &mut portal, rows_max, resumed);
-        let ended = trace::within(measurement.span(), running).await;
+        let ended = {
+            // `within` would copy the future.
+            let running = pin!(self.run_portal(name, &mut portal, rows_max, resumed));
+            trace::within(measurement.span(), running).await
+        };
         let rows = |ended: &Option<Ended>| {
             ended.as_ref().map_or(rows_max.unwrap_or(0) as u64, Ended::rows)
         };
@@ -369,8 +374,12 @@ impl Connection {
                 match crate::sending::with_progress(&mut self.channel, core, executing).await? {
                     Outcome::Rows { columns, rows } => (columns, rows),
                     Outcome::Complete { tag } => return Ok(Some(Ended::Complete(tag.into()))),
-                    Outcome::CopyIn(copy) => return self.copy_in(copy).await.map(Some),
-                    Outcome::CopyOut(copy) => return self.copy_out(copy).await.map(Some),
+                    Outcome::CopyIn(copy) => {
+                        return out_of_line(|| self.copy_in(copy)).await.map(Some);
+                    }
+                    Outcome::CopyOut(copy) => {
+                        return out_of_line(|| self.copy_out(copy)).await.map(Some);
+                    }
                     Outcome::Empty => return Ok(Some(Ended::Empty)),
                 }
             }

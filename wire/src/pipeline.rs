@@ -15,6 +15,7 @@
 
 use crate::connection::{Connection, Ended, is_fatal};
 use crate::failure::Failure;
+use core_domain::out_of_line;
 use sql::{PipelineStart, Portal, Run};
 
 /// The first Execute of a pipeline, with what it takes to run it again.
@@ -63,7 +64,7 @@ impl Connection {
         if !self.session.is_implicit() {
             return Ok(());
         }
-        match Box::pin(self.commit_pipeline()).await {
+        match out_of_line(|| self.commit_pipeline()).await {
             Err(Failure::Statement(error)) if !is_fatal(&error) => {
                 self.send_error(error);
                 Ok(())

@@ -16,6 +16,7 @@ use crate::connection::Connection;
 use crate::drain::Drain;
 use crate::failure::Failure;
 use crate::limits::{idle, stalled_in_drain};
+use core_domain::out_of_line;
 use futures::FutureExt as _;
 use sql::TransactionStatus;
 use std::io;
@@ -44,7 +45,7 @@ impl Connection {
     pub(crate) async fn flush_idle(&mut self, since: Option<Instant>) -> Result<(), Failure> {
         match self.channel.flush().now_or_never() {
             Some(flushed) => Ok(flushed?),
-            None => Box::pin(self.wait_idle(since)).await,
+            None => out_of_line(|| self.wait_idle(since)).await,
         }
     }
 

@@ -6,6 +6,7 @@ use crate::connection::Connection;
 use crate::drain::{Drain, Stage};
 use crate::listeners::{Listeners, Peer};
 use crate::startup::{self, Door, Entry};
+use core_domain::out_of_line;
 use futures::future::BoxFuture;
 use sql::SqlError;
 use std::convert::Infallible;
@@ -152,7 +153,8 @@ async fn client(
     {
         tracing::debug!(%peer, %error, "socket options");
     }
-    let startup = timeout(door.config.startup_timeout, door.enter(stream, peer, false));
+    let startup =
+        timeout(door.config.startup_timeout, out_of_line(|| door.enter(stream, peer, false)));
     let entry = tokio::select! {
         entry = startup => entry,
         () = drain.ends_wait(false) => return,
@@ -162,7 +164,7 @@ async fn client(
             channel.count_in(door.sql.metrics());
             tracing::debug!(%peer, "session begins");
             let core = opened.session.core().clone();
-            let conversation = Box::pin(Connection::new(channel, opened, drain).run());
+            let conversation = out_of_line(|| Connection::new(channel, opened, drain).run());
             // In this order, or a simulated session that blocks would leave its limit to the thread's other tasks.
             let conversation = core.count_round_trips(sql::supervised(conversation));
             core.limit_waits(conversation).await;
@@ -177,7 +179,7 @@ async fn client(
         Ok(Entry::Nobody) => {}
         Ok(Entry::Refused(mut channel, error)) => {
             channel.count_in(door.sql.metrics());
-            refuse(channel, &error).await;
+            out_of_line(|| refuse(channel, &error)).await;
         }
         Err(_) => tracing::debug!(%peer, "start-up took too long"),
     }
