@@ -6,7 +6,7 @@
 
 use crate::routing::epoch_leases::EPOCH_LEASE;
 use crate::timestamp::oracle_client::OracleClient;
-use core_domain::{Timestamp, TxnId};
+use core_domain::{Timestamp, TxnId, out_of_line};
 use replication::SYSTEM_RANGE;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -40,7 +40,7 @@ impl OracleClient {
         }
         let (mut lease, now) = (self.lease.lock(), Instant::now());
         if lease.wanted.replace(now).is_none() {
-            tokio::spawn(keep_renewing(Arc::downgrade(self)));
+            tokio::spawn(out_of_line(|| keep_renewing(Arc::downgrade(self))));
         }
         let revoked = *self.sender.epoch_leases.revoked.lock();
         lease.renewed.filter(|renewed| now - *renewed < TRUSTED && Some(*renewed) > revoked)?;

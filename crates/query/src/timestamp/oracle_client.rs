@@ -13,7 +13,7 @@ use crate::timestamp::lease::EpochLease;
 use admission::wait_limit;
 use async_trait::async_trait;
 use core_domain::kv::{CounterAnswer, CounterCall, Run};
-use core_domain::{KvError, KvResult, RoundTrips, Timestamp};
+use core_domain::{KvError, KvResult, RoundTrips, Timestamp, out_of_line};
 use parking_lot::Mutex;
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
@@ -193,14 +193,14 @@ impl OracleClient {
         batch.asked += 1;
         if !batch.under_way {
             batch.under_way = true;
-            tokio::spawn(draw_batches(self.sender.clone(), shared.clone()));
+            tokio::spawn(out_of_line(|| draw_batches(self.sender.clone(), shared.clone())));
         }
         (batch.asked, batch.by_quorum)
     }
 
     /// The first of `count` consecutive ones.
     async fn draw_with(&self, shared: &Arc<Mutex<Batch>>, count: u32) -> KvResult<Timestamp> {
-        Ok(self.ask(shared, count, None).await?.at)
+        Ok(out_of_line(|| self.ask(shared, count, None)).await?.at)
     }
 
     async fn ask(
@@ -224,7 +224,7 @@ impl OracleClient {
                 if is_stuck {
                     let (sender, shared) = (self.sender.clone(), shared.clone());
                     tokio::spawn(async move {
-                        draw_waiting(&sender, &shared).await;
+                        out_of_line(|| draw_waiting(&sender, &shared)).await;
                         shared.lock().besides -= 1;
                     });
                 }

@@ -13,7 +13,7 @@ use core_domain::time::cluster_micros;
 use core_domain::version::Feature;
 use core_domain::{
     ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, ReadAt,
-    ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer,
+    ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer, out_of_line,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,6 +44,11 @@ impl Transaction {
             }
             return Ok(snapshot);
         }
+        out_of_line(|| self.start_nearby(wish, spans)).await
+    }
+
+    /// Begins a causal or eventual statement.
+    async fn start_nearby(&self, wish: &ReadWish, spans: &[Span]) -> KvResult<Timestamp> {
         self.running()?;
         let started = Instant::now();
         let kept = self.kept_snapshot();
