@@ -8,10 +8,11 @@
 //!
 //! The registry is in memory and sends no request. It tells open transactions when to send their heartbeats.
 
+use core_domain::hash::HashMap;
 use core_domain::{Key, RangeId, Timestamp, TxnId, TxnStatus};
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use transactions::{Claim, Reclaim, TXN_EXPIRY};

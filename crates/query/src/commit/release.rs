@@ -3,7 +3,7 @@
 use crate::commit::CommitContext;
 use crate::routing::by_key::RANGES_AT_ONCE;
 use crate::routing::sender::RangeSender;
-use core_domain::{Generation, Key, KvResult, TxnId};
+use core_domain::{Generation, Key, KvResult, TxnId, out_of_line};
 use futures::future::join_all;
 use transactions::RangeRequest;
 
@@ -27,7 +27,10 @@ pub(crate) struct Leftover {
 /// Stops the heartbeats of `txn`, and releases its locks at every leader that was asked for some.
 pub(crate) async fn release(context: &CommitContext, txn: TxnId, left: Leftover) {
     context.registry.unregister(txn);
-    if let Err(error) = release_everywhere(&context.sender, txn, left).await {
+    if left.touched.is_empty() {
+        return;
+    }
+    if let Err(error) = out_of_line(|| release_everywhere(&context.sender, txn, left)).await {
         tracing::debug!(%txn, %error, "locks left to expire");
     }
 }
@@ -40,13 +43,13 @@ async fn release_everywhere(sender: &RangeSender, txn: TxnId, left: Leftover) ->
         for Touched { key, generation } in ranges {
             let now = sender.locate(key).await;
             split |= now.is_ok_and(|now| now.generation != *generation);
-            requests.push(sender.at_key(key, RangeRequest::Release { txn }));
+            requests.push(out_of_line(|| sender.at_key(key, RangeRequest::Release { txn })));
         }
         failed = failed.and(join_all(requests).await.into_iter().try_for_each(|it| it.map(drop)));
     }
     if split {
         for (_, key) in sender.locate_all(left.locked).await? {
-            sender.at_key(&key, RangeRequest::Release { txn }).await?;
+            out_of_line(|| sender.at_key(&key, RangeRequest::Release { txn })).await?;
         }
     }
     failed

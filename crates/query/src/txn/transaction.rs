@@ -16,7 +16,7 @@ use crate::txn::grants::Grants;
 use crate::txn::state::TxnState;
 use core_domain::{
     CommitGate, CommitPoint, Key, KvError, KvResult, NodeId, TxnId, TxnOptions, TxnStatus,
-    WaitLimit,
+    WaitLimit, out_of_line,
 };
 use parking_lot::Mutex;
 use placement::Epoch;
@@ -165,7 +165,7 @@ impl Transaction {
             self.remember_rollback();
         }
         if let Some(bulk) = self.bulk.get().filter(|_| !ended) {
-            roll_back_bulk(&self.context.commit, self.id(), bulk).await;
+            out_of_line(|| roll_back_bulk(&self.context.commit, self.id(), bulk)).await;
         }
         let left = self.end();
         if !left.touched.is_empty() {
@@ -212,7 +212,7 @@ impl Drop for Transaction {
             let bulk = self.bulk.get().filter(|_| undecided).cloned();
             runtime.spawn(async move {
                 if let Some(bulk) = bulk {
-                    roll_back_bulk(&context.commit, id, &bulk).await;
+                    out_of_line(|| roll_back_bulk(&context.commit, id, &bulk)).await;
                 }
                 release(&context.commit, id, left).await;
             });
