@@ -23,7 +23,7 @@ use core_domain::hash::HashMap;
 use core_domain::probes::CodeProbe;
 use core_domain::{
     CommitReceipt, Key, KvError, KvResult, KvTransaction, LockMode, RangeId, ReadSpan, Span,
-    Timestamp, TxnStatus,
+    Timestamp, TxnStatus, out_of_line,
 };
 use replication::RangeDescriptor;
 use std::sync::Arc;
@@ -65,7 +65,7 @@ pub(super) fn new_commit(
 /// The commit of every kind of transaction begins here.
 pub(super) async fn commit_by_kind(transaction: &Transaction) -> KvResult<CommitReceipt> {
     if let Some(copies) = transaction.provisional.get() {
-        return Box::pin(provisional::commit_provisionally(transaction, *copies)).await;
+        return out_of_line(|| provisional::commit_provisionally(transaction, *copies)).await;
     }
     let has_writes = transaction.has_writes();
     if has_writes {
@@ -75,11 +75,11 @@ pub(super) async fn commit_by_kind(transaction: &Transaction) -> KvResult<Commit
     if deferred_locks::defers_locks(transaction)
         && (!has_writes || transaction.state.lock().buffer.bytes() > large_bytes_min())
     {
-        Box::pin(deferred_locks::take_deferred_locks(transaction)).await?;
+        out_of_line(|| deferred_locks::take_deferred_locks(transaction)).await?;
     }
     let has_checks = !transaction.state.lock().checks.is_empty();
     match has_checks && !has_writes {
-        true => Box::pin(commit_without_writes(transaction)).await,
+        true => out_of_line(|| commit_without_writes(transaction)).await,
         false => commit_buffer(transaction).await,
     }
 }
@@ -95,18 +95,21 @@ pub(crate) async fn commit_buffer(transaction: &Transaction) -> KvResult<CommitR
         large::go_bulk(transaction);
     }
     if let Some(bulk) = transaction.bulk.get() {
-        return Box::pin(large::commit_bulk(transaction, bulk)).await;
+        return out_of_line(|| large::commit_bulk(transaction, bulk)).await;
     }
     let (reads, late_locks) = (take_reads(transaction), late_locks(transaction));
     let (writes, locked, snapshot) = take_writes(transaction)?;
     let Some(primary) = writes.first().map(|write| write.key.clone()) else {
         let validated = match reads.is_empty() {
             true => Ok(snapshot.unwrap_or_default()),
-            false => Box::pin(validate_alone(transaction, reads, locked)).await,
+            false => out_of_line(|| validate_alone(transaction, reads, locked)).await,
         };
+        let holds_locks = !transaction.state.lock().locked.is_empty();
         let validated = match validated {
-            Ok(at) => Box::pin(transaction.release_if_held()).await.map(|()| at),
-            failed => failed,
+            Ok(at) if holds_locks => {
+                out_of_line(|| transaction.release_if_held()).await.map(|()| at)
+            }
+            other => other,
         };
         release_except(transaction, &[]).await;
         let timestamp = validated
@@ -128,7 +131,7 @@ pub(crate) async fn commit_buffer(transaction: &Transaction) -> KvResult<CommitR
         early_floor,
         ..new_commit(transaction, primary, writes, locked, reads, take_checks(transaction))
     };
-    let receipt = commit_by_parts(transaction, &mut commit).await?;
+    let receipt = out_of_line(|| commit_by_parts(transaction, &mut commit)).await?;
     if is_standalone || commit.late_locks.is_some() {
         transaction.context.own_rows.note(&commit.writes, receipt.timestamp);
     }
@@ -158,7 +161,7 @@ pub(super) async fn commit_by_parts(
                     // Rule 25: it must validate at a timestamp from after its locks.
                     || commit.late_locks.is_some() && !commit.reads.is_empty() =>
             {
-                two_phases(transaction, commit, parts.to_vec(), started).await
+                out_of_line(|| two_phases(transaction, commit, parts.to_vec(), started)).await
             }
             Ok([part]) if commit.reads_within(part) => {
                 let outcome = commit.one_phase(part, started).await;
@@ -168,14 +171,16 @@ pub(super) async fn commit_by_parts(
                 }
                 outcome
             }
-            Ok(parts) => match Box::pin(commit.one_log(parts)).await {
+            Ok(parts) => match out_of_line(|| commit.one_log(parts)).await {
                 Some(Ok(timestamp)) => {
                     CodeProbe::CommitInOneLog.reach();
                     release_except(transaction, parts).await;
                     return Ok(CommitReceipt::at(timestamp));
                 }
                 Some(failed) => failed,
-                None => two_phases(transaction, commit, parts.to_vec(), started).await,
+                None => {
+                    out_of_line(|| two_phases(transaction, commit, parts.to_vec(), started)).await
+                }
             },
         };
         match outcome {
