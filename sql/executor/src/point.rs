@@ -26,7 +26,17 @@ impl Source {
         exprs.iter().map(Self::of).collect()
     }
 
-    fn of(expr: &Expr) -> Option<Self> {
+    /// `None` for a column.
+    #[inline]
+    pub fn given<'v>(&'v self, params: &'v [Datum]) -> Option<&'v Datum> {
+        match self {
+            Source::Constant(value) => Some(value),
+            Source::Parameter(index) => params.get(*index),
+            Source::Column(_) => None,
+        }
+    }
+
+    pub fn of(expr: &Expr) -> Option<Self> {
         match expr {
             Expr::Const(value, _) => Some(Source::Constant(value.clone())),
             Expr::Param { index, .. } => Some(Source::Parameter(*index)),
@@ -114,14 +124,7 @@ fn may_name_objects(ty: &ColumnType) -> bool {
 impl TableCode {
     /// `None` if a part is NULL or does not fit its column.
     pub fn key_of<'v>(&self, sources: &'v [Source], params: &'v [Datum]) -> Option<Key> {
-        let value = |source: &'v Source| {
-            let value = match source {
-                Source::Constant(value) => value,
-                Source::Parameter(index) => params.get(*index)?,
-                Source::Column(_) => return None,
-            };
-            (!value.is_null()).then_some(value)
-        };
+        let value = |source: &'v Source| source.given(params).filter(|value| !value.is_null());
         if let [source] = sources {
             return self.row_keys.of_values(std::slice::from_ref(value(source)?)).ok();
         }

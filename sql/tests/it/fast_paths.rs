@@ -40,12 +40,24 @@ async fn read_by_key_needs_no_transaction() {
     let (_db, mut client) = with_one_row().await;
     assert!(is_fast(&mut client, READ, "10\nSELECT 1").await);
 
-    // Ordinary execution, as after a read that would have had to wait. A LIMIT takes it off the fast path.
-    for (sql, commits) in [(READ, 0), (&format!("{READ} limit 1"), 1)] {
+    // Ordinary execution, as after a read that would have had to wait. A function of the session takes it off the fast path.
+    for (sql, commits) in [(READ, 0), (&format!("{READ} and pg_backend_pid() is not null"), 1)] {
         let prepared = client.prepare(sql).await;
         let executing = client.execute(&prepared, &[]);
         assert_eq!(count_spans(executing, "10\nSELECT 1", ["commit"]).await, [commits], "{sql}");
     }
+}
+
+#[tokio::test]
+async fn read_by_key_obeys_its_limit() {
+    let (_db, mut client) = with_one_row().await;
+    assert!(is_fast(&mut client, &format!("{READ} limit 21"), "10\nSELECT 1").await);
+    assert_eq!(client.run(&format!("{READ} limit 0")).await, "SELECT 0");
+    assert_eq!(client.run(&format!("{READ} limit 1 offset 1")).await, "SELECT 0");
+    let prepared = client.prepare(&format!("{READ} limit $1")).await;
+    assert_eq!(client.execute(&prepared, &["1"]).await, "10\nSELECT 1");
+    assert_eq!(client.execute(&prepared, &["0"]).await, "SELECT 0");
+    assert!(client.execute(&prepared, &["-1"]).await.starts_with("ERROR 2201W"));
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ const WIN: u32 = 4;
 /// A plan that is one read by key: what remains to be done when the parameters are known.
 pub(crate) struct PointPlan {
     pub key: PointKey,
+    limit: Option<Source>,
     /// `None` if the row has to pass a filter, or values are computed from it.
     pub columns: Option<Box<[Source]>>,
     pub code: OnceLock<Arc<TableCode>>,
@@ -38,7 +39,7 @@ impl PointPlan {
             is_ordered: _,
             filter,
             ties: _,
-            limit: None,
+            limit,
             offset: None,
             lock: None,
             project,
@@ -47,11 +48,24 @@ impl PointPlan {
         else {
             return None;
         };
-        if !project.iter().chain(filter).all(is_self_contained) {
+        if !planned.ignored.is_empty() || !project.iter().chain(filter).all(is_self_contained) {
             return None;
         }
+        let limit = match limit {
+            // Widening it to bigint keeps its value.
+            Some(Expr::Cast { arg, .. }) if arg.sql_type().is_integer() => Some(Source::of(arg)?),
+            Some(limit) => Some(Source::of(limit)?),
+            None => None,
+        };
         let columns = Source::all(project).filter(|_| filter.is_none());
-        Some(Self { key: PointKey::of(key)?, columns, code: OnceLock::new() })
+        Some(Self { key: PointKey::of(key)?, limit, columns, code: OnceLock::new() })
+    }
+
+    /// Whether its LIMIT, if it has one, lets one row through.
+    pub fn allows_row(&self, params: &[Datum]) -> bool {
+        self.limit.as_ref().is_none_or(|limit| {
+            limit.given(params).and_then(Datum::as_i64).is_some_and(|rows| rows > 0)
+        })
     }
 }
 

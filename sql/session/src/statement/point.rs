@@ -126,7 +126,7 @@ fn point_question(
     params: &[Datum],
 ) -> Option<Question> {
     let plan = prepared.plan();
-    let point = plan.point.as_ref()?;
+    let point = plan.point.as_ref().filter(|point| point.allows_row(params))?;
     let in_block = session.txn.block == Block::Explicit || session.routines.is_nested();
     if session.txn.block == Block::Implicit && !in_block
         || in_block != session.txn.kv.is_some()
