@@ -1,12 +1,15 @@
 //! What statements on a single row need when they run without an `ExecContext`: the row's key, and which expressions
 //! can be evaluated.
 
-use crate::table_code::TableCode;
+use crate::large_values::has_externals;
+use crate::table_code::{IndexCode, TableCode};
+use catalog::{IndexId, TableDescriptor};
 use core_domain::Key;
 use core_domain::hash::HashSet;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{BoundFunction, EvalContext, Expr, Volatility};
 use plan::access::spans::KeyValues;
+use plan::{KeyPart, KeyRange};
 
 /// Stable functions that read only the transaction's start time and the time zone.
 const CLOCK_FUNCTIONS: [&str; 5] =
@@ -70,6 +73,46 @@ impl PointKey {
                 KeyValues { keys: code.row_keys.keys(), row: &[], eval }.key(parts).ok()?
             }
         }
+    }
+}
+
+/// The value of a unique secondary index that a statement names. The index has neither expressions nor a predicate.
+pub struct UniqueKey {
+    index: IndexId,
+    parts: Vec<Expr>,
+}
+
+impl UniqueKey {
+    pub fn of(range: &KeyRange, table: &TableDescriptor) -> Option<Self> {
+        let index = table.secondary_indexes().find(|index| index.id == range.index)?;
+        if !range.is_unique || !range.bounds.is_empty() || !index.is_plain() {
+            return None;
+        }
+        let value = |part: &KeyPart| match part {
+            KeyPart::Equal(value) if is_self_contained(value) => Some(value.clone()),
+            _ => None,
+        };
+        let parts: Option<Vec<Expr>> = range.prefix.iter().map(value).collect();
+        Some(Self { index: range.index, parts: parts? })
+    }
+
+    pub fn index<'c>(&self, code: &'c TableCode) -> Option<&'c IndexCode> {
+        code.index(self.index).ok()
+    }
+
+    /// The key of the index's entry. `None` if a part fails, is NULL or does not fit its column.
+    pub fn evaluate(&self, code: &TableCode, eval: &EvalContext<'_>) -> Option<Key> {
+        KeyValues { keys: &self.index(code)?.keys, row: &[], eval }.key(&self.parts).ok()?
+    }
+
+    /// The key of the entry of a `stored` row. `None` if that takes more than the row's own bytes.
+    pub fn entry_of(&self, code: &TableCode, stored: &[u8]) -> Option<Key> {
+        let (index, view) = (self.index(code)?, code.view(stored).ok()?);
+        let values = code.columns(&view, index.ordinals.iter().copied()).ok()?;
+        if has_externals(&values) {
+            return None;
+        }
+        index.keys.prefix_of(&values).ok()
     }
 }
 

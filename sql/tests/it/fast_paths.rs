@@ -61,6 +61,28 @@ async fn read_by_key_obeys_its_limit() {
 }
 
 #[tokio::test]
+async fn read_by_unique_index_follows_the_writes_of_its_block() {
+    let (db, mut client) = with_one_row().await;
+    client.run("create table users (id int primary key, email text unique, n int)").await;
+    client.run("insert into users values (1, 'a', 10), (2, 'b', 20)").await;
+    let read = |email: &str| format!("select n from users where email = '{email}'");
+    assert!(is_fast(&mut client, &read("b"), "20\nSELECT 1").await);
+    assert!(is_fast(&mut client, &read("c"), "SELECT 0").await);
+
+    client.run("begin").await;
+    client.run("update users set email = 'c' where id = 1").await;
+    client.run("update users set n = 21 where id = 2").await;
+    assert!(is_fast(&mut client, &read("a"), "SELECT 0").await);
+    assert!(is_fast(&mut client, &read("b"), "21\nSELECT 1").await);
+    assert!(is_fast(&mut client, &read("c"), "10\nSELECT 1").await);
+    assert_eq!(db.connect().await.run(&read("a")).await, "10\nSELECT 1");
+    client.run("commit").await;
+
+    client.run("set consistency = 'causal'").await;
+    assert!(!is_fast(&mut client, &read("c"), "10\nSELECT 1").await);
+}
+
+#[tokio::test]
 async fn block_updates_and_reads_its_row_on_the_fast_paths() {
     let (db, mut client) = with_one_row().await;
     client.run("begin").await;
@@ -236,7 +258,7 @@ async fn only_a_statement_on_one_key_brings_its_neighbors_into_the_row_cache() {
         // The table's first rows are neighbors of the system keys, which background work reads.
         own.skip(200).filter(|(key, _)| db.is_in_row_cache(key)).count()
     };
-    c.expect(&[("select note from t where code = 500", "marked\nSELECT 1")]).await;
+    c.expect(&[("select note from t where code in (500, 5000)", "marked\nSELECT 1")]).await;
     assert_eq!(cached(), 1);
     c.expect(&[("select note from t where id = 700", "marked\nSELECT 1")]).await;
     assert!(cached() > 100, "{}", cached());

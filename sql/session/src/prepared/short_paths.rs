@@ -2,7 +2,9 @@
 
 use catalog::{Catalog, FIRST_NORMAL_OID, IndexKind};
 use datum::Datum;
-use executor::point::{PointKey, Source, is_self_contained, is_self_contained_or_generated};
+use executor::point::{
+    PointKey, Source, UniqueKey, is_self_contained, is_self_contained_or_generated,
+};
 use executor::table_code::TableCode;
 use executor::write::single_row::SingleRow;
 use expr::Expr;
@@ -21,11 +23,17 @@ const WIN: u32 = 4;
 
 /// A plan that is one read by key: what remains to be done when the parameters are known.
 pub(crate) struct PointPlan {
-    pub key: PointKey,
+    pub key: Lookup,
     limit: Option<Source>,
     /// `None` if the row has to pass a filter, or values are computed from it.
     pub columns: Option<Box<[Source]>>,
     pub code: OnceLock<Arc<TableCode>>,
+}
+
+/// What finds the row.
+pub(crate) enum Lookup {
+    Primary(PointKey),
+    Unique(UniqueKey),
 }
 
 impl PointPlan {
@@ -33,8 +41,8 @@ impl PointPlan {
     pub fn of(planned: &Planned) -> Option<Self> {
         let Planned { plan: Plan::Oltp(plan), as_of: None, .. } = planned else { return None };
         let OltpPlan {
-            table: Some(_),
-            access: Access::PkGet { key },
+            table: Some(table),
+            access,
             columns: _,
             is_ordered: _,
             filter,
@@ -58,7 +66,18 @@ impl PointPlan {
             None => None,
         };
         let columns = Source::all(project).filter(|_| filter.is_none());
-        Some(Self { key: PointKey::of(key)?, limit, columns, code: OnceLock::new() })
+        let key = match access {
+            Access::PkGet { key } => Lookup::Primary(PointKey::of(key)?),
+            Access::Index { range, covering: false } => {
+                Lookup::Unique(UniqueKey::of(range, table)?)
+            }
+            _ => return None,
+        };
+        Some(Self { key, limit, columns, code: OnceLock::new() })
+    }
+
+    pub fn is_by_primary_key(&self) -> bool {
+        matches!(self.key, Lookup::Primary(_))
     }
 
     /// Whether its LIMIT, if it has one, lets one row through.

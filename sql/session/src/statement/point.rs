@@ -1,4 +1,4 @@
-//! A statement that reads one row by its primary key: the shortest way.
+//! A statement that reads one row by its primary key or a unique index: the shortest way.
 //!
 //! `select abalance from accounts where aid = $1` is one read of one key. When nothing has to be waited
 //! for, it is answered here without a transaction of its own, a future or a stream:
@@ -11,7 +11,10 @@
 //!
 //! Blocks that keep a snapshot, or have none yet, are unusual.
 //!
-//! What has to wait, for another node as a rule, is executed, but asks the store no more than that:
+//! A strong read by a unique index reads the entry and then the row, each at its own timestamp. If the row still has the
+//! value, no other row has it, so the statement takes effect at the second read.
+//!
+//! A read by primary key that has to wait, for another node as a rule, is executed, but asks the store no more than that:
 //! `KvStore::get`.
 //!
 //! The answer and the receipt are those of the ordinary way, and so are errors, since whatever else could
@@ -19,7 +22,7 @@
 
 use super::{admit, point_write};
 use crate::planning::interrupt::ShortWorkOnly;
-use crate::prepared::short_paths::Answer;
+use crate::prepared::short_paths::{Answer, Lookup, PointPlan};
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::session_core::SessionCore;
 use crate::state::Session;
@@ -46,6 +49,7 @@ use tokio::time::Instant;
 /// What the store is asked for.
 struct Question {
     plan: Arc<VersionedPlan>,
+    /// Of the row, or of its entry in a unique index.
     key: Key,
     wish: ReadWish,
     /// What a computed key was evaluated with. The row's values must see the same time.
@@ -71,6 +75,7 @@ impl Session {
     ) -> Option<Option<Row>> {
         let question = point_question(self, prepared, params)?;
         let read = try_read(self, &question, &question.key)?;
+        let read = follow_entry(self, &question, read)?;
         let at = read.at;
         let row = point_answer(self, &question, read, params)?;
         self.txn.guards.as_mut().is_none_or(|guards| guards.try_rely(at)).then_some(row)
@@ -84,6 +89,20 @@ fn try_read(session: &mut Session, question: &Question, key: &Key) -> Option<Poi
         Some(kv) if session.txn.holds_read_tables(&question.plan) => kv.try_get(key),
         Some(_) => None,
     }
+}
+
+/// The read of the row, if `first` has found an index entry. `None` if the row has lost the entry's value meanwhile.
+fn follow_entry(session: &mut Session, question: &Question, first: PointRead) -> Option<PointRead> {
+    let point = question.plan.point.as_ref()?;
+    let Lookup::Unique(unique) = &point.key else { return Some(first) };
+    let Some(entry) = &first.value else { return Some(first) };
+    let code = point.code.get()?;
+    let key = unique.index(code)?.keys.row_key(&question.key, entry).ok()?;
+    let row = try_read(session, question, &key)?;
+    if unique.entry_of(code, row.value.as_deref()?)? != question.key {
+        return None;
+    }
+    Some(PointRead { at: row.at.max(first.at), seen: row.seen.max(first.seen), ..row })
 }
 
 /// The row that `prepared` asks for, if it is a read by key.
@@ -106,6 +125,9 @@ pub(super) async fn await_point(
     params: &[Datum],
 ) -> SqlResult<Option<Outcome>> {
     let Some(question) = point_question(session, prepared, params) else { return Ok(None) };
+    if !question.plan.point.as_ref().is_some_and(PointPlan::is_by_primary_key) {
+        return Ok(None);
+    }
     let transaction = session.effective.transaction_timeout.map(|limit| Instant::now() + limit);
     let limits = Limits { transaction, ..session.limits() };
     let read = tokio::select! {
@@ -154,12 +176,19 @@ fn point_question(
         }
     };
     let (key, types) = match &point.key {
-        PointKey::Given(sources) => (code.key_of(sources, params)?, None),
-        computed @ PointKey::Computed(_) => {
+        Lookup::Primary(PointKey::Given(sources)) => (code.key_of(sources, params)?, None),
+        // Two weaker reads may come from replicas that are at different timestamps.
+        Lookup::Unique(_) if session.effective.consistency != ConsistencyLevel::Strong => {
+            return None;
+        }
+        computed => {
             let (types, facts) = (point_types(session), ShortWorkOnly::default());
-            let key =
-                computed.evaluate(code, &EvalContext::new(&types, &facts).with_params(params))?;
-            (key, Some(types))
+            let eval = EvalContext::new(&types, &facts).with_params(params);
+            let key = match computed {
+                Lookup::Primary(key) => key.evaluate(code, &eval)?,
+                Lookup::Unique(key) => key.evaluate(code, &eval)?,
+            };
+            (key, Some(types.clone()))
         }
     };
     let wish = begin::read_wish(session, &plan);
@@ -199,7 +228,11 @@ fn point_answer(
         (Some(_), None, _) => return None,
         (None, ..) => None,
     };
-    code.key_usage.count_lookup(read.value.is_some());
+    let usage = match &point.key {
+        Lookup::Primary(_) => &code.key_usage,
+        Lookup::Unique(unique) => &unique.index(code)?.usage,
+    };
+    usage.count_lookup(read.value.is_some());
     session.server.guarantees.served(false, wish.level, read.served, read.waited);
     let receipt = session.meter.new_receipt();
     let mut replicas = std::mem::take(&mut receipt.replicas);

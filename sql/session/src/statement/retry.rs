@@ -4,6 +4,7 @@
 //! has been sent or a procedure has ended a transaction. The statements of a routine run again only with their caller.
 
 use super::point;
+use crate::prepared::short_paths::PointPlan;
 use crate::prepared::{Prepared, VersionedPlan};
 use crate::session_core::{NoticeMark, SessionCore};
 use crate::state::transaction::{Block, Transaction};
@@ -37,7 +38,7 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         if self.txn.block == Block::None
-            && plan.point.is_some()
+            && plan.point.as_ref().is_some_and(PointPlan::is_by_primary_key)
             && let Some(outcome) =
                 out_of_line(|| point::await_point(self, prepared, &params)).await?
         {
