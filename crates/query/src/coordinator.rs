@@ -253,6 +253,10 @@ impl TimestampOracle for TxnCoordinator {
         self.context.oracle.draw().await
     }
 
+    fn try_now(&self) -> Option<Timestamp> {
+        self.context.oracle.try_draw()
+    }
+
     fn last_allocated(&self) -> Option<(Timestamp, Duration)> {
         self.context.oracle.last_drawn()
     }

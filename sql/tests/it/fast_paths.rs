@@ -83,6 +83,15 @@ async fn read_by_unique_index_follows_the_writes_of_its_block() {
 }
 
 #[tokio::test]
+async fn row_of_constants_needs_no_transaction() {
+    let (_db, mut client) = with_one_row().await;
+    assert!(is_fast(&mut client, "select 7", "7\nSELECT 1").await);
+    assert_eq!(client.run("select 7 where false").await, "SELECT 0");
+    client.run("begin isolation level repeatable read").await;
+    assert!(!is_fast(&mut client, "select 7", "7\nSELECT 1").await);
+}
+
+#[tokio::test]
 async fn block_updates_and_reads_its_row_on_the_fast_paths() {
     let (db, mut client) = with_one_row().await;
     client.run("begin").await;

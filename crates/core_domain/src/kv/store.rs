@@ -69,6 +69,9 @@ pub trait TimestampOracle: Send + Sync {
     /// Allocates a timestamp.
     async fn now(&self) -> KvResult<Timestamp>;
 
+    /// The same, if this node serves the oracle and need not wait.
+    fn try_now(&self) -> Option<Timestamp>;
+
     /// The last timestamp that this node has allocated, and how long ago.
     fn last_allocated(&self) -> Option<(Timestamp, Duration)>;
 

@@ -91,11 +91,15 @@ impl OracleClient {
 
     /// A timestamp greater than every one whose draw had ended when this one began.
     pub async fn draw(&self) -> KvResult<Timestamp> {
-        if let Some(drawn) = self.sender.try_draw() {
-            self.note_latest(drawn);
+        if let Some(drawn) = self.try_draw() {
             return Ok(drawn);
         }
         self.draw_with(&self.batch, 1).await
+    }
+
+    /// As [`draw`](Self::draw), if this node serves the oracle and need not wait.
+    pub(crate) fn try_draw(&self) -> Option<Timestamp> {
+        self.sender.try_draw().inspect(|drawn| self.note_latest(*drawn))
     }
 
     /// As [`draw`](Self::draw), also if a lease should have lasted too long.

@@ -420,6 +420,7 @@ pub(crate) fn versioned(
         shared_tables,
         exclusive_tables,
         point: PointPlan::of(&planned).filter(|_| !calls_routines),
+        given_row: short_paths::given_row(&planned).filter(|_| !calls_routines),
         point_write: PointWrite::of(&planned, catalog).filter(|_| is_plain),
         sequence_calls: short_paths::sequence_calls(&planned.plan),
         recent: RecentPlan::of(&planned, catalog).filter(|_| is_plain),

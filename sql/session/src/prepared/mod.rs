@@ -13,6 +13,7 @@ use crate::session_core::identity::Authority;
 use catalog::Catalog;
 use core_domain::Timestamp;
 use datum::SqlType;
+use executor::point::Source;
 use executor::stream::ColumnDesc;
 use parking_lot::RwLock;
 use partitions::PartitionLocks;
@@ -73,6 +74,8 @@ pub struct VersionedPlan {
     pub(crate) calls_routines: bool,
     /// If it is one read by key.
     pub(crate) point: Option<PointPlan>,
+    /// If it is one row of constants and parameters.
+    pub(crate) given_row: Option<Box<[Source]>>,
     /// If it locks or writes one row and nothing else.
     pub(crate) point_write: Option<PointWrite>,
     /// The sequences that it is sure to call `nextval` on, and how often.
@@ -197,6 +200,7 @@ impl Prepared {
             partition_locks: None,
             calls_routines: false,
             point: None,
+            given_row: None,
             point_write: None,
             sequence_calls: Box::default(),
             recent: None,

@@ -88,6 +88,33 @@ impl PointPlan {
     }
 }
 
+/// For a query of one row that has only constants and parameters, such as a pool's `SELECT 1`: its columns.
+pub(crate) fn given_row(planned: &Planned) -> Option<Box<[Source]>> {
+    let Planned { plan: Plan::Oltp(plan), as_of: None, failure: None, .. } = planned else {
+        return None;
+    };
+    let OltpPlan {
+        access: Access::Values(rows),
+        filter: None,
+        limit: None,
+        offset: None,
+        project,
+        ..
+    } = &**plan
+    else {
+        return None;
+    };
+    let [values] = rows.as_slice() else { return None };
+    if !planned.ignored.is_empty() || Source::all(values).is_none() {
+        return None;
+    }
+    let source = |column: &Expr| match column {
+        Expr::Column { index, .. } => Source::of(values.get(*index)?),
+        other => Source::of(other),
+    };
+    project.iter().map(source).collect()
+}
+
 /// A plan that locks or writes one row and touches no other table.
 pub(crate) struct PointWrite {
     pub statement: SingleRow,

@@ -30,7 +30,7 @@ use crate::state::transaction::Block;
 use crate::transaction::begin::{self, snapshot_schema};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::time::cluster_micros;
-use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish, Value};
+use core_domain::{ConsistencyLevel, Guarantee, Key, PointRead, ReadWish, Timestamp, Value};
 use datum::{Datum, TypeContext};
 use executor::large_values::{from_one_chunk, has_externals};
 use executor::point::{PointKey, Source};
@@ -44,7 +44,11 @@ use sql_base::Row;
 use sql_base::limits::Limits;
 use sql_error::SqlResult;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
+
+/// A larger row of constants is left to ordinary execution, which limits its size and paces its sending.
+const GIVEN_ROW_BYTES_MAX: usize = 8 << 10;
 
 /// What the store is asked for.
 struct Question {
@@ -105,9 +109,12 @@ fn follow_entry(session: &mut Session, question: &Question, first: PointRead) ->
     Some(PointRead { at: row.at.max(first.at), seen: row.seen.max(first.seen), ..row })
 }
 
-/// The row that `prepared` asks for, if it is a read by key.
+/// The row that `prepared` asks for, if it is a read by key or a row of constants.
 fn try_point(session: &mut Session, prepared: &Prepared, params: &[Datum]) -> Option<Option<Row>> {
-    let row = session.read_at_once(prepared, params)?;
+    let row = match session.read_at_once(prepared, params) {
+        Some(row) => row,
+        None => Some(given_row(session, prepared, params)?),
+    };
     session.core.clear_cancel();
     admit::forget_admission_wait(session);
     let shown = session.shown_text.take();
@@ -142,13 +149,13 @@ pub(super) async fn await_point(
     }))
 }
 
-fn point_question(
-    session: &mut Session,
+/// Whether the session's state allows a read on this path, and `plan` is current.
+fn may_answer(
+    session: &Session,
+    plan: &VersionedPlan,
     prepared: &Prepared,
     params: &[Datum],
-) -> Option<Question> {
-    let plan = prepared.plan();
-    let point = plan.point.as_ref().filter(|point| point.allows_row(params))?;
+) -> bool {
     let in_block = session.txn.block == Block::Explicit || session.routines.is_nested();
     if session.txn.block == Block::Implicit && !in_block
         || in_block != session.txn.kv.is_some()
@@ -161,10 +168,57 @@ fn point_question(
         || session.core.advisory.is_in_use()
         || session.effective.reads_by_quorum
     {
+        return false;
+    }
+    let is_for = |version: u64| plan.is_for((version, 0), session.database.oid, &session.effective);
+    session.server.catalog.known_version().is_some_and(is_for)
+}
+
+/// Whether `plan` was still current at `at`.
+fn is_plan_right_at(session: &Session, plan: &VersionedPlan, at: Timestamp) -> bool {
+    // What a table's end erases, it erases after the catalog without it is known here.
+    !session.server.locks.tables().any_against_readers()
+        && session.server.catalog.is_right_at(at)
+        && session.server.catalog.known_version() == Some(plan.made_for.catalog)
+}
+
+/// The answer of a query without tables, outside a block.
+fn given_row(session: &mut Session, prepared: &Prepared, params: &[Datum]) -> Option<Row> {
+    let plan = prepared.plan();
+    let (sources, level) = (plan.given_row.as_ref()?, session.effective.consistency);
+    if session.txn.block != Block::None
+        || level != ConsistencyLevel::Strong
+        || !session.causal.dots.is_empty()
+        || !may_answer(session, &plan, prepared, params)
+    {
         return None;
     }
-    let version = session.server.catalog.known_version()?;
-    if !plan.is_for((version, 0), session.database.oid, &session.effective) {
+    // A constant may stand for a view or a function, and only a timestamp tells whether another node has changed that.
+    let at = session.server.kv.try_now()?;
+    if !is_plan_right_at(session, &plan, at) {
+        return None;
+    }
+    let (mut row, mut room) = (Vec::with_capacity(sources.len()), GIVEN_ROW_BYTES_MAX);
+    for source in sources {
+        let value = source.given(params)?;
+        room = room.checked_sub(value.size_bytes())?;
+        row.push(value.clone());
+    }
+    session.server.guarantees.served(false, level, level, Duration::ZERO);
+    *session.meter.new_receipt() =
+        Guarantee { asked: level, served: level, read_timestamp: at, ..Guarantee::default() };
+    session.causal.saw(&session.server, snapshot_schema::schema_since(&session.server, &plan));
+    Some(row)
+}
+
+fn point_question(
+    session: &mut Session,
+    prepared: &Prepared,
+    params: &[Datum],
+) -> Option<Question> {
+    let plan = prepared.plan();
+    let point = plan.point.as_ref().filter(|point| point.allows_row(params))?;
+    if !may_answer(session, &plan, prepared, params) {
         return None;
     }
     let code = match point.code.get() {
@@ -206,11 +260,7 @@ fn point_answer(
     params: &[Datum],
 ) -> Option<Option<Row>> {
     let Question { plan, wish, .. } = question;
-    // What a table's end erases, it erases after the catalog without it is known here.
-    if session.server.locks.tables().any_against_readers()
-        || !session.server.catalog.is_right_at(read.at)
-        || session.server.catalog.known_version() != Some(plan.made_for.catalog)
-    {
+    if !is_plan_right_at(session, plan, read.at) {
         return None;
     }
     let point = plan.point.as_ref()?;
