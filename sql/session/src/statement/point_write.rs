@@ -91,14 +91,14 @@ pub(super) fn try_write(
 }
 
 fn begin_at_once(session: &mut Session, modes: &TxnModes) -> Option<&'static str> {
-    if *modes != TxnModes::default()
-        || session.txn.block != Block::None
+    if session.txn.block != Block::None
         || session.txn.kv.is_some()
         || session.termination().is_some()
         || session.core.advisory.is_in_use()
     {
         return None;
     }
+    // A new transaction accepts every mode.
     let tag = session.begin(modes).ok()?;
     session.renew_effective();
     Some(tag)
