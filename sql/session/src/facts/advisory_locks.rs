@@ -1,6 +1,6 @@
 //! `pg_advisory_lock` and the related functions.
 
-use super::{Facts, block_on_call};
+use super::{Facts, try_before_blocking};
 use crate::conflict_details::describe;
 use core_domain::{ConsistencyLevel, WaitPolicy};
 use datum::TypeContext;
@@ -23,7 +23,7 @@ impl AdvisoryLocking for Facts {
         };
         let (advisory, kv) = (&self.core.advisory, &*self.server.kv);
         self.core.end_reservations();
-        block_on_call(async {
+        try_before_blocking(async {
             let result = tokio::select! {
                 biased;
                 taken = advisory.lock(kv, self.scope.database, wanted, until_commit, wait) => {
@@ -58,7 +58,7 @@ impl AdvisoryLocking for Facts {
 
     fn advisory_unlock(&self, key: AdvisoryKey, shared: bool) -> expr::Result<bool> {
         let wanted = Wanted { key, shared };
-        let unlocked = block_on_call(self.core.advisory.unlock(self.scope.database, wanted))?;
+        let unlocked = try_before_blocking(self.core.advisory.unlock(self.scope.database, wanted))?;
         if !unlocked {
             let mode = if shared { "ShareLock" } else { "ExclusiveLock" };
             let text = format!("you don't own a lock of type {mode}");
@@ -68,6 +68,6 @@ impl AdvisoryLocking for Facts {
     }
 
     fn advisory_unlock_all(&self) -> expr::Result<()> {
-        block_on_call(self.core.advisory.unlock_all())
+        try_before_blocking(self.core.advisory.unlock_all())
     }
 }

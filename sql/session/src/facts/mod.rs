@@ -33,9 +33,11 @@ use expr::session_facts::{
     Administration, AdvisoryLocking, ConnectionInfo, NotifyChannels, ObjectDefinitions,
     ObjectNames, ObjectSizes, PrivilegeInquiry, SequenceAccess, TransactionInfo,
 };
+use futures::FutureExt as _;
 use settings::registry::{at, position};
 use sql_base::limits::{Deadline, Limits};
 use sql_error::{Severity, SqlError, SqlResult, sqlstate};
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -80,14 +82,25 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
 /// Runs the work of a function. Its failure does not make the statement run again, because a rollback of the statement would not undo
 /// what its earlier calls have locked or committed.
 fn block_on_call<T>(work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
-    block_on(work).map_err(|mut error| {
-        (error.retryable, error.about) = (false, None);
-        if error.sqlstate == sqlstate::ADMIN_SHUTDOWN {
-            // No exception handler may keep a session alive on a node that stops.
-            error.severity = Severity::Fatal;
-        }
-        error
-    })
+    block_on(work).map_err(without_retry)
+}
+
+/// The same for brief work that seldom waits. Handing the worker to another thread takes longer than such work.
+fn try_before_blocking<T>(work: impl Future<Output = SqlResult<T>>) -> SqlResult<T> {
+    let mut work = pin!(work);
+    match metering::unguarded(|| work.as_mut().now_or_never()) {
+        Some(done) => done.map_err(without_retry),
+        None => block_on_call(work),
+    }
+}
+
+fn without_retry(mut error: SqlError) -> SqlError {
+    (error.retryable, error.about) = (false, None);
+    if error.sqlstate == sqlstate::ADMIN_SHUTDOWN {
+        // No exception handler may keep a session alive on a node that stops.
+        error.severity = Severity::Fatal;
+    }
+    error
 }
 
 impl Facts {
