@@ -82,11 +82,19 @@ pub mod at {
     pub const TRANSACTION_DEFERRABLE: usize = 21;
 }
 
-pub static SPECS: &[Spec] = &joined::<{ OWN.len() + OF_SESSIONS.len() + OF_THE_SERVER.len() }>(&[
-    OWN,
-    OF_SESSIONS,
-    OF_THE_SERVER,
-]);
+const SPEC_COUNT: usize = OWN.len() + OF_SESSIONS.len() + OF_THE_SERVER.len();
+
+pub static SPECS: &[Spec] = &joined::<SPEC_COUNT>(&[OWN, OF_SESSIONS, OF_THE_SERVER]);
+
+/// Of the names in `SPECS`. A search that compares these first reads a few cache lines, and not the whole list.
+static NAME_LENGTHS: [u8; SPEC_COUNT] = {
+    let (mut lengths, mut at) = ([0; SPEC_COUNT], 0);
+    while at < SPEC_COUNT {
+        lengths[at] = SPECS[at].name.len() as u8;
+        at += 1;
+    }
+    lengths
+};
 
 const OWN: &[Spec] = &[
     user(
@@ -957,14 +965,16 @@ const OWN: &[Spec] = &[
 ];
 
 /// The position of a setting, by PostgreSQL's case-insensitive names and their old spellings.
-pub fn position(name: &str) -> Option<usize> {
-    let name = match name {
-        n if n.eq_ignore_ascii_case("timezone") || n.eq_ignore_ascii_case("time zone") => {
-            "TimeZone"
+pub const fn position(name: &str) -> Option<usize> {
+    let name = if name.eq_ignore_ascii_case("time zone") { "TimeZone" } else { name };
+    let mut at = 0;
+    while at < SPEC_COUNT {
+        if NAME_LENGTHS[at] as usize == name.len() && SPECS[at].name.eq_ignore_ascii_case(name) {
+            return Some(at);
         }
-        n => n,
-    };
-    SPECS.iter().position(|s| s.name.eq_ignore_ascii_case(name))
+        at += 1;
+    }
+    None
 }
 
 pub fn unrecognized(name: &str) -> SqlError {

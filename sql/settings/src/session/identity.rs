@@ -80,7 +80,8 @@ impl Settings {
 
     /// Works out the identity from the settings, and updates `is_superuser`.
     pub(super) fn identify(&mut self) -> Identity {
-        let is_enforced = position("privileges").is_some_and(|at| &**self.get(at) == "enforced");
+        let privileges = const { position("privileges") };
+        let is_enforced = privileges.is_some_and(|at| &**self.get(at) == "enforced");
         let of = |setting: usize| {
             let name = self.get(setting).clone();
             (self.roles.get(&(setting, name.clone())).copied().unwrap_or_default(), name)

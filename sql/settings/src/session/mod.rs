@@ -42,6 +42,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The position of a setting, found at compile time.
+macro_rules! known {
+    ($name:literal) => {
+        const { position($name) }
+    };
+}
+
 /// Which scans of whole tables use the column cache.
 #[derive(Clone, Copy)]
 pub enum ColumnCacheMode {
@@ -574,7 +581,7 @@ impl Settings {
                 "escape" => ByteaOutput::Escape,
                 _ => ByteaOutput::Hex,
             },
-            is_xml_document: position("xmloption").is_some_and(|at| text(at) == "document"),
+            is_xml_document: known!("xmloption").is_some_and(|at| text(at) == "document"),
             version: self.version,
             is_upgrading: self.is_upgrading,
             tids: Some(self.tids.clone()),
@@ -582,80 +589,80 @@ impl Settings {
         };
         let timeout =
             |at: usize| text(at).parse().ok().filter(|ms| *ms > 0).map(Duration::from_millis);
-        let number = |name| position(name).and_then(|at| text(at).parse::<f64>().ok());
+        let number = |at: Option<usize>| at.and_then(|at| text(at).parse::<f64>().ok());
         let parallel_workers =
-            number("max_parallel_workers_per_gather").map_or(0, |count| count as usize);
+            number(known!("max_parallel_workers_per_gather")).map_or(0, |count| count as usize);
         self.effective = Arc::new(Effective {
             types,
-            client_encoding: position("client_encoding")
+            client_encoding: known!("client_encoding")
                 .and_then(|at| Encoding::named(text(at)))
                 .unwrap_or_default(),
             consistency: text(at::CONSISTENCY).parse().unwrap_or_default(),
-            reads_by_quorum: position("strong_reads").is_some_and(|at| text(at) == "quorum"),
-            is_optimistic: position("locking").is_some_and(|at| text(at) == "optimistic"),
-            online_schema_changes: position("online_schema_changes")
+            reads_by_quorum: known!("strong_reads").is_some_and(|at| text(at) == "quorum"),
+            is_optimistic: known!("locking").is_some_and(|at| text(at) == "optimistic"),
+            online_schema_changes: known!("online_schema_changes")
                 .is_none_or(|at| text(at) == "on"),
-            online_schema_change_min_size: number("online_schema_change_min_size")
+            online_schema_change_min_size: number(known!("online_schema_change_min_size"))
                 .map_or(0, |kilobytes| kilobytes as usize * 1024),
-            hnsw_ef_search: number("hnsw.ef_search").unwrap_or_default() as u16,
-            ivfflat_probes: number("ivfflat.probes").unwrap_or_default() as u16,
+            hnsw_ef_search: number(known!("hnsw.ef_search")).unwrap_or_default() as u16,
+            ivfflat_probes: number(known!("ivfflat.probes")).unwrap_or_default() as u16,
             planner: Options {
-                executor: match position("executor").map(text) {
+                executor: match known!("executor").map(text) {
                     Some("row") => Executor::Row,
                     Some("vectorized") => Executor::Vectorized,
                     _ => Executor::Auto,
                 },
-                avoids_indexes: position("enable_indexscan").is_some_and(|at| text(at) == "off"),
-                vector_indexes: match position("enable_seqscan").map(text) {
+                avoids_indexes: known!("enable_indexscan").is_some_and(|at| text(at) == "off"),
+                vector_indexes: match known!("enable_seqscan").map(text) {
                     Some("off") => VectorIndexes::Preferred,
                     _ => VectorIndexes::ByCost,
                 },
-                parallel_cost: number("parallel_setup_cost")
+                parallel_cost: number(known!("parallel_setup_cost"))
                     .filter(|_| parallel_workers > 0)
                     .map(|cost| cost as u64),
                 ..Options::default()
             },
-            cursor_millionths: (number("cursor_tuple_fraction").unwrap_or(1.0) * 1e6) as u32,
+            cursor_millionths: (number(known!("cursor_tuple_fraction")).unwrap_or(1.0) * 1e6)
+                as u32,
             parallel_workers,
-            column_cache: match position("column_cache").map(text) {
+            column_cache: match known!("column_cache").map(text) {
                 Some("on") => ColumnCacheMode::On,
                 Some("off") => ColumnCacheMode::Off,
                 _ => ColumnCacheMode::Auto,
             },
-            distribution: match position("distribution").map(text) {
+            distribution: match known!("distribution").map(text) {
                 Some("on") => Distribution::On,
                 Some("off") => Distribution::Off,
                 _ => Distribution::Auto,
             },
-            max_staleness: position("max_staleness").and_then(timeout),
-            causal_timeout: position("causal_timeout").and_then(timeout).unwrap_or_default(),
-            handoff_copies: position("handoff_copies")
+            max_staleness: known!("max_staleness").and_then(timeout),
+            causal_timeout: known!("causal_timeout").and_then(timeout).unwrap_or_default(),
+            handoff_copies: known!("handoff_copies")
                 .and_then(|at| text(at).parse().ok())
                 .unwrap_or(1),
-            tracks_plpgsql: position("track_functions").is_some_and(|at| text(at) != "none"),
-            tracks_sql: position("track_functions").is_some_and(|at| text(at) == "all"),
+            tracks_plpgsql: known!("track_functions").is_some_and(|at| text(at) != "none"),
+            tracks_sql: known!("track_functions").is_some_and(|at| text(at) == "all"),
             search_path: self.get(at::SEARCH_PATH).clone(),
             schemas: domain::search_path(text(at::SEARCH_PATH), &identity.user).into(),
             statement_timeout: timeout(at::STATEMENT_TIMEOUT),
             lock_timeout: timeout(at::LOCK_TIMEOUT),
-            transaction_memory: position("transaction_memory")
+            transaction_memory: known!("transaction_memory")
                 .and_then(|at| text(at).parse::<u64>().ok())
                 .map_or(u64::MAX, |kilobytes| kilobytes.saturating_mul(1024)),
-            transaction_timeout: position("transaction_timeout").and_then(timeout),
-            idle_timeout: position("idle_session_timeout").and_then(timeout),
-            idle_in_transaction_timeout: position("idle_in_transaction_session_timeout")
+            transaction_timeout: known!("transaction_timeout").and_then(timeout),
+            idle_timeout: known!("idle_session_timeout").and_then(timeout),
+            idle_in_transaction_timeout: known!("idle_in_transaction_session_timeout")
                 .and_then(timeout),
             default_isolation: domain::isolation(text(at::DEFAULT_ISOLATION)),
             default_read_only: text(at::DEFAULT_READ_ONLY) == "on",
-            row_security: position("row_security").is_none_or(|at| text(at) == "on"),
-            is_replica: position("session_replication_role")
-                .is_some_and(|at| text(at) == "replica"),
-            slow_statement: number("log_min_duration_statement")
+            row_security: known!("row_security").is_none_or(|at| text(at) == "on"),
+            is_replica: known!("session_replication_role").is_some_and(|at| text(at) == "replica"),
+            slow_statement: number(known!("log_min_duration_statement"))
                 .filter(|ms| *ms >= 0.0)
                 .map(|ms| Duration::from_millis(ms as u64)),
-            is_tracing: position("tracing").is_some_and(|at| text(at) == "on"),
-            trace_sample_rate: number("trace_sample_rate").unwrap_or(0.0),
-            trace_interval: position("trace_interval").and_then(timeout),
+            is_tracing: known!("tracing").is_some_and(|at| text(at) == "on"),
+            trace_sample_rate: number(known!("trace_sample_rate")).unwrap_or(0.0),
+            trace_interval: known!("trace_interval").and_then(timeout),
             identity,
         });
     }
