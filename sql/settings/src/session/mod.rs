@@ -483,10 +483,12 @@ impl Settings {
         if self.undo.is_empty() {
             return;
         }
+        let mut is_outdated = false;
         for undo in std::mem::take(&mut self.undo) {
             match undo.name {
                 Name::Known(at) => {
                     if self.slots[at].local.take().is_some() {
+                        is_outdated = true;
                         self.note_change(at);
                     }
                 }
@@ -497,7 +499,9 @@ impl Settings {
                 }
             }
         }
-        self.recompute();
+        if is_outdated {
+            self.recompute();
+        }
     }
 
     /// Reported settings and their values, for the start of a connection.
@@ -553,10 +557,12 @@ impl Settings {
         if let (true, Name::Known(at)) = (moved, &name) {
             self.note_change(*at);
         }
+        // `Effective` has no custom setting.
+        let is_outdated = moved && matches!(name, Name::Known(_));
         if in_transaction {
             self.undo.push(Undo { name, before });
         }
-        if moved {
+        if is_outdated {
             // The change must not stop halfway.
             metering::unguarded(|| self.recompute());
         }
