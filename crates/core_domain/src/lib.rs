@@ -103,6 +103,6 @@ pub use scope::{NodeScope, Randomness, random, random_range};
 pub use thread_safe::thread_safe;
 pub use time::{Clock, SystemClock, Timestamp};
 pub use timeline::{CLOCK_OFFSET_MAX, Moment, Timeline};
-pub use token::{CausalToken, TokenError, TokenKey};
+pub use token::{CausalToken, TokenError, TokenKey, TokenSigner};
 pub use version::{ClusterVersion, Feature};
 pub use write_buffer::WriteBuffer;

@@ -68,9 +68,28 @@ pub enum TokenError {
     FromTheFuture,
 }
 
+/// A key that is ready for many tokens. Preparing it is half the work of sealing one.
+pub struct TokenSigner(Hmac<Sha256>);
+
+impl TokenSigner {
+    pub fn new(key: &TokenKey) -> Self {
+        Self(Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length"))
+    }
+
+    fn mac(&self, bytes: &[u8]) -> Hmac<Sha256> {
+        let mut mac = self.0.clone();
+        mac.update(bytes);
+        mac
+    }
+}
+
 impl CausalToken {
     /// The token as text, authenticated with the cluster's key.
     pub fn seal(&self, key: &TokenKey) -> String {
+        self.seal_with(&TokenSigner::new(key))
+    }
+
+    pub fn seal_with(&self, signer: &TokenSigner) -> String {
         let mut bytes = Vec::with_capacity(HEADER_BYTES + self.dots.len() * DOT_BYTES + MAC_BYTES);
         bytes.push(FORMAT);
         bytes.extend_from_slice(&self.cluster.0.to_be_bytes());
@@ -81,7 +100,7 @@ impl CausalToken {
             bytes.extend_from_slice(&dot.incarnation.to_be_bytes());
             bytes.extend_from_slice(&dot.counter.to_be_bytes());
         }
-        let mac = mac(key, &bytes).finalize().into_bytes();
+        let mac = signer.mac(&bytes).finalize().into_bytes();
         bytes.extend_from_slice(&mac[..MAC_BYTES]);
         URL_SAFE_NO_PAD.encode(bytes)
     }
@@ -111,7 +130,10 @@ impl CausalToken {
         if their_cluster != cluster {
             return Err(TokenError::OtherCluster);
         }
-        mac(key, body).verify_truncated_left(tag).map_err(|_| TokenError::Damaged)?;
+        TokenSigner::new(key)
+            .mac(body)
+            .verify_truncated_left(tag)
+            .map_err(|_| TokenError::Damaged)?;
         let timestamp = Timestamp(u64::from_be_bytes(array(&body[17..25])));
         let count = usize::from(u16::from_be_bytes(array(&body[25..27])));
         if count > DOTS_MAX || body.len() != HEADER_BYTES + count * DOT_BYTES {
@@ -130,12 +152,6 @@ impl CausalToken {
             .collect();
         Ok(Self { cluster, timestamp, dots })
     }
-}
-
-fn mac(key: &TokenKey, bytes: &[u8]) -> Hmac<Sha256> {
-    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
-    mac.update(bytes);
-    mac
 }
 
 fn array<const N: usize>(slice: &[u8]) -> [u8; N] {

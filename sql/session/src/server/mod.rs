@@ -94,7 +94,7 @@ use core_domain::services::Service;
 use core_domain::time::cluster_micros;
 use core_domain::{
     ClusterId, EventBus, Key, KvStore, KvTransaction, LocalEvents, NodeId, RangeId, SystemClock,
-    Timestamp, TokenKey,
+    Timestamp, TokenKey, TokenSigner,
 };
 use executor::execution::Shared;
 use executor::sequence::Sequences;
@@ -323,6 +323,7 @@ pub struct Server {
     pub(crate) started_at: i64,
     /// The newest timestamp any session has seen: no token beyond it was given out here.
     newest_seen: AtomicU64,
+    pub(crate) token_signer: TokenSigner,
     /// Transactions of this node, ended ones now and then taken out.
     open: Mutex<Vec<Weak<dyn KvTransaction>>>,
     pub(crate) sessions: Arc<SessionRegistry>,
@@ -415,6 +416,7 @@ impl Server {
             conflicts: Mutex::default(),
             started_at,
             newest_seen: AtomicU64::new(0),
+            token_signer: TokenSigner::new(&config.token_key),
             open: Mutex::default(),
             sessions,
             logins: Logins::default(),

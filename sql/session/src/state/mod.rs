@@ -253,13 +253,12 @@ impl Session {
             return;
         }
         self.causal.token_published = seen;
-        let config = &self.server.config;
         let token = CausalToken {
-            cluster: config.cluster,
+            cluster: self.server.config.cluster,
             timestamp: seen,
             dots: self.causal.dots.clone(),
         };
-        let text = token.seal(&config.token_key);
+        let text = token.seal_with(&self.server.token_signer);
         self.core.settings.lock().publish(at::CAUSAL_TOKEN, &text);
     }
 
