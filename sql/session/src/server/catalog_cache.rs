@@ -160,7 +160,8 @@ impl CatalogCache {
     }
 
     fn look_if_due(self: &Arc<Self>) {
-        let now = self.start.elapsed().as_millis() as u64;
+        let now =
+            sql_base::cpu::poll_began().saturating_duration_since(self.start).as_millis() as u64;
         let age = now.saturating_sub(self.checked_at_ms.load(Ordering::Relaxed));
         if age > CHECK_INTERVAL.as_millis() as u64 && !self.checking.swap(true, Ordering::AcqRel) {
             self.look_in_background();
