@@ -5,7 +5,7 @@ use crate::suspended::Suspended;
 use async_trait::async_trait;
 use catalog::{Catalog, TableDescriptor};
 use datum::ColumnType;
-use plan::{Plan, RelationUse};
+use plan::{Plan, RelationUse, Tag};
 use sql_base::Row;
 use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult};
@@ -290,7 +290,7 @@ impl RowStream {
     pub fn preview(&self) -> Option<(&[Row], String)> {
         let Source::Ready(rows) = &self.source else { return None };
         let tag = match &self.tag {
-            TagKind::Counted(word) => format!("{word}{}", rows.len()),
+            TagKind::Counted(word) => Tag::with_count(&[*word], rows.len() as u64),
             TagKind::Fixed(tag) => tag.clone(),
         };
         Some((rows.as_slice(), tag))
@@ -299,7 +299,7 @@ impl RowStream {
     /// The CommandComplete tag, once `next` has answered `None`.
     pub fn tag(&self) -> String {
         match &self.tag {
-            TagKind::Counted(word) => format!("{word}{}", self.returned),
+            TagKind::Counted(word) => Tag::with_count(&[*word], self.returned),
             TagKind::Fixed(tag) => tag.clone(),
         }
     }

@@ -131,10 +131,19 @@ impl Tag {
     /// As CommandComplete sends it.
     pub fn render(self, rows: u64) -> String {
         match self.0 {
-            "INSERT" => format!("INSERT 0 {rows}"),
-            tag if self.counts_rows() => format!("{tag} {rows}"),
+            "INSERT" => Self::with_count(&["INSERT 0 "], rows),
+            tag if self.counts_rows() => Self::with_count(&[tag, " "], rows),
             tag => tag.to_string(),
         }
+    }
+
+    /// `words`, followed by the number of `rows`. Every statement ends with this, and `format!` takes several times as long.
+    pub fn with_count(words: &[&str], rows: u64) -> String {
+        let (mut text, mut digits) = (String::with_capacity(32), [0; 20]);
+        words.iter().for_each(|word| text.push_str(word));
+        let digits = datum::text::decimal(rows.cast_signed(), &mut digits);
+        text.extend(digits.iter().map(|digit| char::from(*digit)));
+        text
     }
 }
 
