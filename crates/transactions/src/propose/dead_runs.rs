@@ -70,7 +70,8 @@ impl DeadRuns {
             self.written.pop_front();
         }
         self.runs.retain(|(_, keys)| !keys.contains(key));
-        self.written.push_back(key.clone());
+        // A long key may share its allocation with a whole message.
+        self.written.push_back(key.as_slice().into());
         self.count += 1;
     }
 
