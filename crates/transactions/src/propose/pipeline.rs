@@ -254,7 +254,15 @@ impl Pump {
         let pump = self.clone();
         tokio::spawn(async move {
             loop {
-                let Taken { batch, groundless } = pump.queue.lock().take_batch();
+                let Taken { batch, groundless } = {
+                    let mut waiting = pump.queue.lock();
+                    let taken = waiting.take_batch();
+                    // What has not fitted must not wait for this entry's whole round.
+                    if waiting.urgent == 0 {
+                        pump.linger(&mut waiting);
+                    }
+                    taken
+                };
                 groundless.into_iter().for_each(|one| one.settle(Landing::Stale));
                 if batch.is_empty() {
                     return;
