@@ -232,7 +232,9 @@ async fn a_forward_cursor_reads_later_rows_at_its_snapshot() {
     ])
     .await;
     assert_eq!(run(&mut c, "fetch 1 from c").await.lines().next(), Some("300|n300"));
-    c.expect(&[("move all in c", "MOVE 66")]).await;
+    assert_eq!(run(&mut c, "fetch 0 from c").await.lines().next(), Some("300|n300"));
+    c.expect(&[("move 0 in c", "MOVE 1"), ("move all in c", "MOVE 66"), ("move 0 in c", "MOVE 0")])
+        .await;
     run(&mut c, "commit").await;
 }
 

@@ -71,6 +71,8 @@ pub(crate) struct Stream {
     rest: Mutex<RowStream>,
     deadline: Arc<Deadline>,
     fetched: usize,
+    /// The row that it is on.
+    current: Option<Row>,
     /// Counts the first ones.
     _kept: Kept,
 }
@@ -296,6 +298,9 @@ impl Next {
         kept: &Kept,
     ) -> SqlResult<(Vec<Row>, usize)> {
         match self {
+            Next::Stream(stream) if matches!(plan.direction, FetchDirection::Forward(Some(0))) => {
+                Ok(after(0, Vec::from_iter(stream.current.clone())))
+            }
             Next::Stream(stream) => {
                 stream.deadline.renew(limits.statement);
                 let (passed, wanted) = steps_forward(plan, stream.fetched)?;
@@ -340,7 +345,7 @@ fn after(passed: usize, mut rows: Vec<Row>) -> (Vec<Row>, usize) {
 impl Stream {
     fn new(first: Vec<Row>, kept: Kept, rest: RowStream, ctx: &ExecContext) -> Self {
         let (first, rest, deadline) = (first.into_iter(), Mutex::new(rest), ctx.deadline.clone());
-        Self { first, rest, deadline, fetched: 0, _kept: kept }
+        Self { first, rest, deadline, fetched: 0, current: None, _kept: kept }
     }
 
     async fn next(&mut self, wanted: usize, kept: &Kept) -> SqlResult<Vec<Row>> {
@@ -371,6 +376,9 @@ impl Stream {
             false => Some(first),
         };
         self.fetched += batch.as_ref().map_or(0, Vec::len);
+        if batch.as_ref().is_none_or(|rows| !rows.is_empty()) {
+            self.current = batch.as_ref().and_then(|rows| rows.last().cloned());
+        }
         Ok(batch)
     }
 }
