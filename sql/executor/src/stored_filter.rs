@@ -357,14 +357,20 @@ impl Compiler<'_> {
                 let values = list.iter().map(|item| self.constant(item, item.sql_type(), column));
                 self.list(column, values.collect::<Option<_>>()?, *negated)
             }
-            Expr::AnyAll { op, left, array, all: false } if op.def.name == "=" => {
+            Expr::AnyAll { op, left, array, all }
+                if op.def.name == if *all { "<>" } else { "=" } =>
+            {
                 let column = self.column(left)?;
                 let Datum::Array(array) =
                     self.constant(array, &array.sql_type().element_type()?, column)?
                 else {
                     return None;
                 };
-                self.list(column, array.items.clone(), false)
+                // ALL of no items holds for NULL too, which a list rejects.
+                if *all && array.is_empty() {
+                    return None;
+                }
+                self.list(column, array.items.clone(), *all)
             }
             Expr::Call { func, args, .. } if matches!(func.def.name, "~~" | "!~~") => {
                 let [text, pattern] = args.as_slice() else { return None };

@@ -394,15 +394,15 @@ fn in_list(
 fn number_key(value: &Datum) -> Option<(u8, u128)> {
     Some(match value {
         Datum::Int2(v) => (0, *v as u128),
-        Datum::Int4(v) => (1, *v as u128),
-        Datum::Int8(v) => (2, *v as u128),
-        Datum::Date(v) => (3, *v as u128),
-        Datum::Uuid(v) => (4, u128::from_be_bytes(*v)),
+        Datum::Int4(v) => (0, *v as u128),
+        Datum::Int8(v) => (0, *v as u128),
+        Datum::Date(v) => (1, *v as u128),
+        Datum::Uuid(v) => (2, u128::from_be_bytes(*v)),
         _ => return None,
     })
 }
 
-/// Whether two values of one type are the same, if that can be told without their operator.
+/// Whether two values are equal, if that can be told without their operator.
 fn equal_numbers(a: &Datum, b: &Datum) -> Option<bool> {
     let (a, b) = (number_key(a)?, number_key(b)?);
     (a.0 == b.0).then_some(a == b)
@@ -424,11 +424,13 @@ fn any_all(
     let mut pair = [value, Datum::Null];
     let mut unknown = false;
     ctx.charge(array.len())?;
-    let is_equality = op.def.comparison() == Some(Comparison::Eq);
+    let comparison = op.def.comparison();
+    let is_equality = matches!(comparison, Some(Comparison::Eq | Comparison::Ne));
     for item in &array.items {
         if is_equality && let Some(is_equal) = equal_numbers(&pair[0], item) {
-            match is_equal != all {
-                true => return Ok(Datum::Bool(is_equal)),
+            let holds = is_equal == (comparison == Some(Comparison::Eq));
+            match holds != all {
+                true => return Ok(Datum::Bool(holds)),
                 false => continue,
             }
         }
