@@ -6,6 +6,7 @@
 mod groups;
 mod searches;
 
+use crate::access::implied::as_subnet_test;
 use crate::access::terms::as_pattern;
 use crate::conditions::asserted;
 use crate::logical::{Col, Columns, Query, Scan};
@@ -279,6 +280,9 @@ impl<'a> Estimator<'a> {
             }
             Expr::Call { func, .. } if matches!(func.def.name, "@@" | "@>" | "<@" | "&&" | "%") => {
                 self.common_search(condition).unwrap_or(0.0).max(DEFAULT_SEARCH)
+            }
+            _ if as_subnet_test(condition).is_some() => {
+                self.common_search(condition).unwrap_or(DEFAULT_RANGE)
             }
             _ => match (condition.as_comparison(), as_pattern(condition)) {
                 (Some((Comparison::Eq, a, b)), _) => self.equality(a, b, is_local),

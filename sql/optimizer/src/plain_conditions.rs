@@ -91,8 +91,9 @@ pub(crate) fn as_range_test(condition: &Expr) -> Option<(&Expr, &Expr, [Datum; 2
 fn range_bounds(condition: &Expr) -> Option<[Expr; 2]> {
     let (column, range, [least, greatest]) = as_range_test(condition)?;
     let bound = |op, value, is_absent, extreme| {
-        let (value, ty) = (call(value, range)?, column.sql_type());
-        let branches = vec![(call(is_absent, range)?, Expr::constant(extreme, ty.clone()))];
+        let (value, ty) = (call(value, vec![range.clone()])?, column.sql_type());
+        let branches =
+            vec![(call(is_absent, vec![range.clone()])?, Expr::constant(extreme, ty.clone()))];
         let value =
             Expr::Case { branches, otherwise: Some(Box::new(value)), ty: ty.clone().into() };
         comparison(op, column.clone(), value).ok()
@@ -117,10 +118,10 @@ fn extremes(ty: &RangeType) -> Option<[Datum; 2]> {
     })
 }
 
-fn call(function: &str, arg: &Expr) -> Option<Expr> {
+/// A call of a built-in scalar function.
+pub(crate) fn call(function: &str, args: Vec<Expr>) -> Option<Expr> {
     let options = CallOptions::default();
-    match with_resolver(|resolver| resolver.resolve_function(function, vec![arg.clone()], &options))
-    {
+    match with_resolver(|resolver| resolver.resolve_function(function, args, &options)) {
         Ok(ResolvedCall::Scalar(call)) => Some(call),
         _ => None,
     }

@@ -3,6 +3,7 @@
 //! Columns below [`FOREIGN`] are the table's, by ordinal. Higher ones are values from elsewhere: the left row of a
 //! lookup join, or an outer query.
 
+use super::implied::{as_subnet_test, caseless_prefix, subnet_bounds};
 use crate::conditions::asserted;
 use catalog::TableDescriptor;
 use datum::{Collator, SqlType, TextOrder};
@@ -114,6 +115,19 @@ impl Finder<'_> {
                     && is_free(pattern)
                 {
                     self.bound(KeyBound::Prefix(kind, pattern.clone()), at, false);
+                } else if let Some((text, bound)) = caseless_prefix(condition)
+                    && self.is_column(text)
+                    && is_plain_text(self.ty())
+                    && self.is_in_order(0, None)
+                {
+                    self.bound(bound, at, false);
+                } else if let Some((inner, outer)) = as_subnet_test(condition)
+                    && self.is_column(inner)
+                    && is_free(outer)
+                {
+                    for bound in subnet_bounds(outer).into_iter().flatten() {
+                        self.bound(bound, at, false);
+                    }
                 }
             }
         }

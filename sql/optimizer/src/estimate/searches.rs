@@ -15,7 +15,10 @@ impl Estimator<'_> {
     /// The share of rows that `column <operator> value` finds, if it is large enough for the sample to show.
     pub fn common_search(&self, condition: &Expr) -> Option<f64> {
         let Expr::Call { func, args, .. } = condition else { return None };
-        let is_search = matches!(func.def.name, "@>" | "<@" | "&&" | "@@" | "?" | "?|" | "?&");
+        let is_search = matches!(
+            func.def.name,
+            "@>" | "<@" | "&&" | "@@" | "?" | "?|" | "?&" | "<<" | "<<=" | ">>" | ">>="
+        );
         if !is_search || func.routine.is_some() || args.len() != 2 {
             return None;
         }
