@@ -278,7 +278,9 @@ impl<'a> Estimator<'a> {
             Expr::RowCompare { op: Comparison::Eq, pairs } => {
                 pairs.iter().map(|pair| self.equality(&pair.left, &pair.right, is_local)).product()
             }
-            Expr::Call { func, .. } if matches!(func.def.name, "@@" | "@>" | "<@" | "&&" | "%") => {
+            Expr::Call { func, .. }
+                if matches!(func.def.name, "@@" | "@?" | "@>" | "<@" | "&&" | "%") =>
+            {
                 self.common_search(condition).unwrap_or(0.0).max(DEFAULT_SEARCH)
             }
             _ if as_subnet_test(condition).is_some() => {

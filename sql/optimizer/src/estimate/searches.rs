@@ -17,7 +17,7 @@ impl Estimator<'_> {
         let Expr::Call { func, args, .. } = condition else { return None };
         let is_search = matches!(
             func.def.name,
-            "@>" | "<@" | "&&" | "@@" | "?" | "?|" | "?&" | "<<" | "<<=" | ">>" | ">>="
+            "@>" | "<@" | "&&" | "@@" | "@?" | "?" | "?|" | "?&" | "<<" | "<<=" | ">>" | ">>="
         );
         if !is_search || func.routine.is_some() || args.len() != 2 {
             return None;

@@ -66,14 +66,19 @@ fn children<'j>(json: &'j Jsonb, path: &[u8]) -> impl Iterator<Item = (&'j Jsonb
         Jsonb::Array(items) => (&[][..], &items[..]),
         _ => (&[][..], &[][..]),
     };
-    let members = entries
-        .iter()
-        .map(move |(name, value)| (value, [path, b".", name.as_bytes(), b"\xff"].concat()));
-    let elements = items.iter().map(move |item| (item, [path, b"["].concat()));
-    members.chain(elements).map(|(child, path)| (child, shortened(&path).into_owned()))
+    let members = entries.iter().map(move |(name, value)| (value, member_path(path, name)));
+    members.chain(items.iter().map(move |item| (item, element_path(path))))
 }
 
-fn scalar_term(json: &Jsonb, path: &[u8]) -> Result<Option<Term>> {
+pub(super) fn member_path(path: &[u8], name: &str) -> Term {
+    shortened(&[path, b".", name.as_bytes(), b"\xff"].concat()).into_owned()
+}
+
+pub(super) fn element_path(path: &[u8]) -> Term {
+    shortened(&[path, b"["].concat()).into_owned()
+}
+
+pub(super) fn scalar_term(json: &Jsonb, path: &[u8]) -> Result<Option<Term>> {
     Ok(Some(match json {
         Jsonb::Array(_) | Jsonb::Object(_) => return Ok(None),
         Jsonb::Null => [path, b"n"].concat(),
@@ -87,6 +92,6 @@ fn scalar_term(json: &Jsonb, path: &[u8]) -> Result<Option<Term>> {
     }))
 }
 
-fn deeper<T>(step: impl FnOnce() -> T) -> T {
+pub(super) fn deeper<T>(step: impl FnOnce() -> T) -> T {
     crate::stack::with_stack(step)
 }

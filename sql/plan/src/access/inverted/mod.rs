@@ -5,6 +5,7 @@
 //! terms.rs       the terms of a stored value
 //! jsonb.rs       the terms of jsonb, in values and queries
 //! interval.rs    the same for ranges and networks
+//! jsonpath.rs    the terms that a jsonpath requires
 //! query.rs       the terms that a row must have to satisfy an operator
 //! postings.rs    such requirements as unions and intersections
 //! ```
@@ -14,6 +15,7 @@
 
 mod interval;
 mod jsonb;
+mod jsonpath;
 mod keys;
 mod postings;
 mod query;

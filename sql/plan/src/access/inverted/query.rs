@@ -1,7 +1,7 @@
 //! The terms that a row must have to satisfy an operator, once the operator's value is known.
 
 use super::terms::{self, trigram_term};
-use super::{Interval, Match, Postings, TermKeys, TermQuery, jsonb};
+use super::{Interval, Match, Postings, TermKeys, TermQuery, jsonb, jsonpath};
 use crate::access::spans::{Fit, fit};
 use crate::keys::compares_exactly;
 use catalog::index_method::TermClass;
@@ -20,6 +20,9 @@ pub fn serves(class: TermClass, operator: &str, key: &SqlType, value: &SqlType) 
             matches!(operator, "=" | "<" | "<=" | ">" | ">=") && compares_exactly(value, key)
         }
         TermClass::Array => matches!(operator, "@>" | "<@" | "&&" | "=") && value == key,
+        TermClass::Jsonb | TermClass::JsonbPaths if *value == SqlType::Jsonpath => {
+            matches!(operator, "@?" | "@@")
+        }
         TermClass::Jsonb | TermClass::Hstore => matches!(operator, "@>" | "?" | "?|" | "?&"),
         TermClass::JsonbPaths => operator == "@>",
         TermClass::Lexemes => matches!(operator, "@@" | "@@@"),
@@ -70,6 +73,9 @@ impl Match {
             (TermClass::Array, Datum::Array(array)) => self.array(&array.items, keys)?,
             (TermClass::Jsonb | TermClass::JsonbPaths, Datum::Jsonb(wanted)) => {
                 jsonb::containing(wanted, keys)?
+            }
+            (TermClass::Jsonb | TermClass::JsonbPaths, Datum::Jsonpath(path)) => {
+                jsonpath::query(self.operator, path, keys, eval)?
             }
             (TermClass::Hstore, Datum::Hstore(pairs)) => TermQuery::all(
                 pairs.iter().map(|(name, value)| keys.term(&terms::pair(name, value))),
