@@ -3,6 +3,7 @@
 //! ```text
 //! $1 IS NULL OR user_id = $1        CASE WHEN $1 THEN user_id = $2 ELSE true END
 //! user_id = coalesce($1, user_id)   ORDER BY CASE WHEN $1 = 'new' THEN created END
+//! user_id IS NOT DISTINCT FROM $1
 //! ```
 //!
 //! No index answers these for all values. So a part that reads only parameters and constants is decided while planning, and the
@@ -13,7 +14,7 @@ use crate::index_constants::{Requirement, parameters, value_of};
 use crate::plain_conditions::plain;
 use datum::{ColumnType, Datum, memcmp};
 use expr::{Comparison, EvalContext, Expr, is_identical};
-use plan::conditions::{is_switch, reads};
+use plan::conditions::{as_null_safe_equality, is_switch, reads};
 use plan::keys::key_column;
 use plan::stack::with_stack;
 use std::cell::RefCell;
@@ -111,6 +112,9 @@ impl<'a> Decider<'a> {
 
     fn conjunct(&self, conjunct: &mut Expr) {
         self.all_parts(conjunct);
+        if let Some(decided) = self.null_safe_equality(conjunct) {
+            *conjunct = decided;
+        }
         // This is what a NULL leaves of `a = coalesce($1, a)`. The estimate would take it to be selective.
         if let Some((Comparison::Eq, a, b)) = conjunct.as_comparison()
             && a == b
@@ -120,6 +124,22 @@ impl<'a> Decider<'a> {
         {
             *conjunct = Expr::IsNull { arg: Box::new(a.clone()), negated: true };
         }
+    }
+
+    /// `=` or IS NULL in the place of IS NOT DISTINCT FROM. Only for a conjunct, since `=` may be NULL where that is false.
+    fn null_safe_equality(&self, conjunct: &Expr) -> Option<Expr> {
+        let Expr::IsDistinct { equal, left, right, .. } = conjunct else { return None };
+        let (column, value) = as_null_safe_equality(conjunct)?;
+        let is_null = |arg: &Expr| Expr::IsNull { arg: Box::new(arg.clone()), negated: false };
+        let wants_null = self.value(value)?.is_null();
+        if value.as_const().is_none() {
+            self.rely_on(is_null(value), Some(wants_null));
+        }
+        if wants_null {
+            return Some(is_null(column));
+        }
+        let args = vec![(**left).clone(), (**right).clone()];
+        Some(Expr::Call { func: equal.clone(), args, position: Default::default() })
     }
 
     /// For conditions and sort keys. In a select list this would only multiply the plans.

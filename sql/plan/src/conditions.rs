@@ -142,7 +142,7 @@ fn is_fixed(expr: &Expr) -> bool {
     !reads(expr, |_| true) && !expr.is_volatile() && !expr.calls_routine()
 }
 
-/// Whether `condition` has an OR, a CASE or a COALESCE that parameters can decide.
+/// Whether `condition` has an OR, a CASE, a COALESCE or an IS NOT DISTINCT FROM that parameters can decide.
 pub fn has_switch(condition: &Expr) -> bool {
     let decides = |branch: &Expr| match branch {
         Expr::And(terms) => terms.iter().any(is_switch),
@@ -152,8 +152,18 @@ pub fn has_switch(condition: &Expr) -> bool {
         Expr::Or(branches) => branches.iter().any(decides),
         Expr::Case { branches, .. } => branches.iter().any(|(when, _)| is_switch(when)),
         Expr::Coalesce { args, .. } => args.first().is_some_and(is_switch) && reads(part, |_| true),
-        _ => false,
+        other => as_null_safe_equality(other).is_some(),
     })
+}
+
+/// The column and the value of `column IS NOT DISTINCT FROM value`, in either order, if the value [is a switch](is_switch).
+pub fn as_null_safe_equality(condition: &Expr) -> Option<(&Expr, &Expr)> {
+    let Expr::IsDistinct { equal, left, right, negated: true } = condition else { return None };
+    let fits = |column: &Expr, value: &Expr| {
+        key_column(column).is_some() && is_scalar(column.sql_type()) && is_switch(value)
+    };
+    let orders = [(&**left, &**right), (&**right, &**left)];
+    orders.into_iter().find(|(column, value)| equal.routine.is_none() && fits(column, value))
 }
 
 /// Null tests, comparisons and lengths of parameters and constants: cheap enough for every execution.
