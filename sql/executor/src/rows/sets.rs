@@ -1,11 +1,16 @@
 //! Operators that compare rows with each other: INTERSECT, EXCEPT and DISTINCT ON.
 
 use super::keys::{self, ENTRY_BYTES, KeyMap};
-use crate::execution::{ALL, Batch, Input, Operator, QueryContext};
+use super::read_sizes::ReadSizes;
+use crate::execution::{ALL, BATCH_ROWS, Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use expr::Expr;
+use plan::physical::Op;
 use sql_base::memory::Kept;
 use std::sync::Arc;
+
+/// Each read of DISTINCT ON takes at most so many times the rows of the last.
+const READ_GROWTH: usize = 4;
 
 /// Counts the right rows, and streams the left ones. With ALL, a row is kept min(m, n) or m - n times.
 pub(super) struct SetOp {
@@ -65,18 +70,25 @@ pub(super) struct DistinctOn {
     input: Input,
     keys: Arc<[Expr]>,
     last: Option<Vec<u8>>,
+    sizes: ReadSizes,
 }
 
 impl DistinctOn {
     pub fn new(input: Input, keys: &Arc<[Expr]>) -> Self {
-        Self { input, keys: keys.clone(), last: None }
+        Self { input, keys: keys.clone(), last: None, sizes: ReadSizes::default() }
     }
 }
 
 #[async_trait]
 impl Operator for DistinctOn {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        let Some(rows) = self.input.next(context, wanted).await? else { return Ok(None) };
+        // Another input may compute values, which could fail or have effects for rows that are not wanted.
+        let count = match self.input.node.op {
+            Op::Read(_) => self.sizes.next(context, wanted, READ_GROWTH, BATCH_ROWS).max(wanted),
+            _ => wanted,
+        };
+        let Some(rows) = self.input.next(context, count).await? else { return Ok(None) };
+        let read = rows.len();
         let (eval, mut out, mut key) = (context.eval.borrow(), Vec::new(), Vec::new());
         for row in rows {
             keys::of_exprs(&*self.keys, &row, &eval, &mut key)?;
@@ -85,6 +97,7 @@ impl Operator for DistinctOn {
                 out.push(row);
             }
         }
+        self.sizes.count(read, out.len());
         Ok(Some(out))
     }
 }
