@@ -139,3 +139,23 @@ async fn rows_are_written_while_more_are_found() {
     let refused = c.run("insert into copy select * from copy").await;
     assert!(refused.starts_with("ERROR 53200"), "{refused}");
 }
+
+#[tokio::test]
+async fn rewound_subquery_keeps_nothing_of_its_last_run() {
+    let (db, _alone) = small().await;
+    let mut c = db.connect().await;
+    c.run("create table t (id int primary key, n int)").await;
+    c.run("insert into t select i, i * 10 from generate_series(1, 4) i").await;
+    for (subquery, expected) in [
+        ("select count(*) from t where n > o.i * 10", "3,2,1"),
+        ("select n from t where id >= o.i and n <> 20 order by id limit 1", "10,30,30"),
+        ("select n from t order by -n limit 1 offset o.i", "30,20,10"),
+        ("select sum(b.n) from t a join t b on b.id = a.id + 1 where a.id >= o.i", "90,70,40"),
+        ("select sum((select max(n) from t b where b.id < a.id + o.i)) from t a", "100,130,150"),
+    ] {
+        let sql = format!(
+            "select string_agg(({subquery})::text, ',' order by i) from generate_series(1, 3) o(i)"
+        );
+        assert_eq!(c.run(&sql).await, format!("{expected}\nSELECT 1"), "{subquery}");
+    }
+}

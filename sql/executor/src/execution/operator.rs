@@ -25,7 +25,7 @@ pub type Batch = SqlResult<Option<Vec<Row>>>;
 
 #[async_trait]
 pub trait Operator: Send + Sync {
-    /// The next rows; none means that it is to be called again. It is not called after the end.
+    /// The next rows; none means that it is to be called again. After the end, only a rewound operator is called.
     ///
     /// An operator that calls functions or locks rows does so for no more rows than it takes to give `wanted`. Others
     /// may give more. The rows may have external values.
@@ -51,6 +51,12 @@ pub trait Operator: Send + Sync {
     ) -> SqlResult<bool> {
         Ok(false)
     }
+
+    /// Frees the rows of this run, and returns to the start. The next run may have other correlation variables and WITH
+    /// queries, so it keeps only what depends on neither. False if it must be built anew instead.
+    fn rewind(&mut self) -> bool {
+        false
+    }
 }
 
 /// How many of the rows that an operator finds may be locked.
@@ -67,16 +73,21 @@ pub struct Input {
     pub node: Arc<Node>,
     /// `None` after the end, which frees what it has kept.
     operator: Option<Deep<Box<dyn Operator>>>,
+    /// In a subplan that runs again: the operator after the end, rewound.
+    rewound: Option<Deep<Box<dyn Operator>>>,
+    pub(crate) demand: Demand,
     /// Rows beyond those that were wanted.
     ahead: VecDeque<Row>,
     has_begun: bool,
 }
 
 impl Input {
-    pub(crate) fn new(node: &Arc<Node>, operator: Box<dyn Operator>) -> Self {
+    pub(crate) fn new(node: &Arc<Node>, demand: Demand, operator: Box<dyn Operator>) -> Self {
         Self {
             node: node.clone(),
             operator: Some(Deep::new(operator)),
+            rewound: None,
+            demand,
             ahead: VecDeque::new(),
             has_begun: false,
         }
@@ -85,7 +96,21 @@ impl Input {
     /// Leaves an input without rows in its place.
     pub fn take(&mut self) -> Self {
         let (operator, ahead) = (self.operator.take(), std::mem::take(&mut self.ahead));
-        Self { node: self.node.clone(), operator, ahead, has_begun: self.has_begun }
+        let (demand, has_begun) = (self.demand, self.has_begun);
+        Self { node: self.node.clone(), operator, rewound: None, demand, ahead, has_begun }
+    }
+
+    /// As [`Operator::rewind`].
+    pub(crate) fn try_rewind(&mut self) -> bool {
+        (self.ahead, self.has_begun) = (VecDeque::new(), false);
+        self.operator = self.rewound.take().or_else(|| self.take_rewound());
+        self.operator.is_some()
+    }
+
+    /// Removes the operator, and returns it if it could be rewound.
+    fn take_rewound(&mut self) -> Option<Deep<Box<dyn Operator>>> {
+        let mut operator = self.operator.take()?;
+        with_stack(|| operator.level().rewind()).then_some(operator)
     }
 
     /// From one to `wanted` rows, with all their values.
@@ -120,6 +145,7 @@ impl Input {
             context.eval.borrow().charge(STEP * (1 + count))?;
             self.record(context, started, count.min(wanted));
             match batch {
+                None if context.repeats => self.rewound = self.take_rewound(),
                 None => self.operator = None,
                 Some(rows) if (1..=wanted).contains(&count) => return Ok(Some(rows)),
                 Some(rows) if count == 0 => drop(rows),

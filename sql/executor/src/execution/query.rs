@@ -28,6 +28,8 @@ pub struct QueryContext {
     pub(crate) key_rows: Option<Arc<[Row]>>,
     /// Below a merge: how many of its arms hold a page of rows at once.
     pub(crate) open_reads: usize,
+    /// In a subplan that may run again: operators that end are rewound, not dropped.
+    pub(crate) repeats: bool,
     /// In the part of a distributed plan that workers run.
     pub fragment: Option<Arc<dyn Fragment>>,
 }
@@ -45,6 +47,7 @@ impl QueryContext {
             prefetched: None,
             key_rows: None,
             open_reads: 1,
+            repeats: false,
             fragment: None,
         }
     }

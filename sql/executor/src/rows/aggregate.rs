@@ -148,6 +148,29 @@ impl Operator for Aggregate {
             None => self.next_runs(context, wanted).await.map(Some),
         }
     }
+
+    fn rewind(&mut self) -> bool {
+        let Self { node: _, input, groups, handed_over, is_done, run, batch_rows } = self;
+        (*handed_over, *is_done, *run, *batch_rows) = (None, false, Vec::new(), 0);
+        input.rewind();
+        let Groups {
+            plan: _,
+            shapes: _,
+            numbers,
+            values,
+            states,
+            key,
+            arguments,
+            bytes,
+            bytes_counted,
+            kept,
+        } = groups;
+        (*numbers, *values, *states) = (KeyMap::default(), Vec::new(), Vec::new());
+        (*key, *bytes, *bytes_counted) = (Vec::new(), 0, 0);
+        arguments.clear();
+        kept.give_back();
+        true
+    }
 }
 
 impl Groups {

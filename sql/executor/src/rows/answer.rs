@@ -45,13 +45,28 @@ impl Answer {
 
     /// Runs the subquery with these values of its correlation variables.
     pub async fn run(plan: &Apply, bound: Vec<Datum>, context: &QueryContext) -> SqlResult<Self> {
-        let (demand, wanted) = match plan.kind {
-            ApplyKind::Exists => (Demand::Part, 1),
-            ApplyKind::Scalar | ApplyKind::ScalarRow => (Demand::All, 2),
-            _ => (Demand::All, ALL),
+        Self::read(plan, &mut Self::open(plan), &context.bound(bound.into())).await
+    }
+
+    /// The operators of the subquery.
+    pub(super) fn open(plan: &Apply) -> Input {
+        let is_exists = matches!(plan.kind, ApplyKind::Exists);
+        Input::open(&plan.right, if is_exists { Demand::Part } else { Demand::All })
+    }
+
+    /// Runs those with the correlation variables of `context`.
+    pub(super) async fn read(
+        plan: &Apply,
+        right: &mut Input,
+        context: &QueryContext,
+    ) -> SqlResult<Self> {
+        let wanted = match plan.kind {
+            ApplyKind::Exists => 1,
+            ApplyKind::Scalar | ApplyKind::ScalarRow => 2,
+            _ => ALL,
         };
-        let (inner, kept) = (context.bound(bound.into()), Kept::new());
-        let rows = Input::open(&plan.right, demand).first(&inner, wanted, &kept).await?;
+        let kept = Kept::new();
+        let rows = right.first(context, wanted, &kept).await?;
         let bytes = rows.iter().map(|row| row_bytes(row)).sum();
         let mut answer = Self { rows, hashed: None, bytes, kept };
         if !plan.hashed.is_empty() && answer.rows.len() >= HASHED_ROWS_MIN {

@@ -24,6 +24,8 @@ const MEMO_SHARE: usize = 32;
 pub(super) struct Apply {
     plan: Arc<physical::Apply>,
     left: Input,
+    /// The operators of the right side between two runs, rewound.
+    right: Option<Input>,
     pending: std::vec::IntoIter<Row>,
     memo: KeyMap<Arc<Answer>>,
     memo_bytes: usize,
@@ -49,6 +51,12 @@ enum ReadAhead {
     Off(Option<Arc<Prefetched>>),
 }
 
+impl ReadAhead {
+    fn new(plan: &physical::Apply) -> Self {
+        if plan.bindings.is_empty() { Self::Off(None) } else { Self::Watching }
+    }
+}
+
 /// A left row whose right rows are being read.
 struct Lateral {
     row: Row,
@@ -63,17 +71,27 @@ impl Apply {
         Self {
             plan: plan.clone(),
             left,
+            right: None,
             pending,
             memo: KeyMap::default(),
             memo_bytes: 0,
             kept: Kept::new(),
             lateral: None,
             partial: None,
-            ahead: if plan.bindings.is_empty() {
-                ReadAhead::Off(None)
-            } else {
-                ReadAhead::Watching
-            },
+            ahead: ReadAhead::new(plan),
+        }
+    }
+
+    /// What the right side runs with.
+    fn inner(&self, bound: Arc<[Datum]>, context: &QueryContext) -> QueryContext {
+        QueryContext { repeats: !self.plan.bindings.is_empty(), ..context.bound(bound) }
+    }
+
+    /// Keeps the operators of a run that is over for the next one. Without correlation variables, there is rarely another.
+    fn keep(&mut self, mut right: Input) {
+        if !self.plan.bindings.is_empty() {
+            right.rewind();
+            self.right = Some(right);
         }
     }
 
@@ -127,7 +145,10 @@ impl Apply {
         if let Some(known) = key.as_ref().and_then(|key| self.memo.get(key)) {
             return Ok(known.clone());
         }
-        let answer = Arc::new(Answer::run(&self.plan, bound, context).await?);
+        let mut right = self.right.take().unwrap_or_else(|| Answer::open(&self.plan));
+        let inner = self.inner(bound.into(), context);
+        let answer = Arc::new(Answer::read(&self.plan, &mut right, &inner).await?);
+        self.keep(right);
         if let Some(key) = key {
             if self.memo_bytes > MEMO_BYTES_MAX.min(memory::budget() / MEMO_SHARE) {
                 self.memo.clear();
@@ -173,18 +194,19 @@ impl Apply {
 
     /// Adds the result for some more right rows of a left row; answers it if there may be others.
     async fn step(
-        plan: &physical::Apply,
+        &mut self,
         mut lateral: Lateral,
         out: &mut Vec<Row>,
         wanted: usize,
         context: &QueryContext,
     ) -> SqlResult<Option<Lateral>> {
-        let Some(rows) = lateral.right.next(&context.bound(lateral.bound.clone()), wanted).await?
-        else {
+        let (plan, inner) = (&*self.plan, self.inner(lateral.bound.clone(), context));
+        let Some(rows) = lateral.right.next(&inner, wanted).await? else {
             if matches!(plan.kind, ApplyKind::LateralLeft { .. }) && !lateral.has_partner {
                 lateral.row.resize(lateral.row.len() + plan.right.fields.len(), Datum::Null);
                 out.push(lateral.row);
             }
+            self.keep(lateral.right);
             return Ok(None);
         };
         for right in rows {
@@ -232,12 +254,14 @@ impl Operator for Apply {
         while out.len() < wanted.min(BATCH_ROWS) && bytes < MEMO_BYTES_MAX {
             let before = out.len();
             if let Some(lateral) = self.lateral.take() {
-                self.lateral =
-                    Self::step(&self.plan, lateral, &mut out, wanted - before, context).await?;
+                self.lateral = self.step(lateral, &mut out, wanted - before, context).await?;
             } else if let Some(row) = self.pending.next() {
                 if self.plan.kind.is_lateral() {
                     let bound = values(&self.plan.bindings, &row, context)?.into();
-                    let right = Input::open(&self.plan.right, Demand::All);
+                    let right = self
+                        .right
+                        .take()
+                        .unwrap_or_else(|| Input::open(&self.plan.right, Demand::All));
                     self.lateral = Some(Lateral { row, bound, right, has_partner: false });
                 } else {
                     out.push(self.extended(row, context).await?);
@@ -252,6 +276,16 @@ impl Operator for Apply {
             }
         }
         Ok(Some(out))
+    }
+
+    fn rewind(&mut self) -> bool {
+        self.left.rewind();
+        (self.pending, self.lateral, self.partial) = (Vec::new().into_iter(), None, None);
+        self.ahead = ReadAhead::new(&self.plan);
+        // The subquery may read a WITH query that has other rows in the next run.
+        (self.memo, self.memo_bytes) = (KeyMap::default(), 0);
+        self.kept.give_back();
+        true
     }
 }
 

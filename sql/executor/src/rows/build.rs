@@ -13,7 +13,14 @@ use std::sync::Arc;
 impl Input {
     /// Does no work yet.
     pub fn open(node: &Arc<Node>, demand: Demand) -> Self {
-        Self::new(node, with_stack(|| operator(node, demand)))
+        Self::new(node, demand, with_stack(|| operator(node, demand)))
+    }
+
+    /// Frees the rows of this run, and makes it ready for another.
+    pub(super) fn rewind(&mut self) {
+        if !self.try_rewind() {
+            *self = Self::open(&self.node, self.demand);
+        }
     }
 }
 

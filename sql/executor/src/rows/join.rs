@@ -17,6 +17,10 @@ use sql_error::SqlResult;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// A rewound table keeps its room for at most so many rows, and for a key of so many bytes. That room is not counted as memory.
+const SPARE_ROWS_MAX: usize = 64;
+const SPARE_KEY_BYTES_MAX: usize = 256;
+
 /// The kept side of a join.
 pub(super) struct Table {
     plan: Arc<Join>,
@@ -60,6 +64,16 @@ impl Table {
         self.entries.clear();
         self.chains.clear();
         self.kept.give_back();
+    }
+
+    /// Clears it, and frees its memory unless that is little.
+    pub fn rewind(&mut self) {
+        if self.entries.capacity() > SPARE_ROWS_MAX || self.key.capacity() > SPARE_KEY_BYTES_MAX {
+            *self = Self::new(&self.plan);
+        } else {
+            self.clear();
+            self.pair.clear();
+        }
     }
 
     /// Whether its rows without a partner are part of the result.
@@ -266,8 +280,8 @@ impl Probes {
 
 pub(super) struct HashJoin {
     table: Table,
-    /// `None` once it is in the table.
-    build: Option<Input>,
+    build: Input,
+    is_built: bool,
     probe: Input,
     probes: Probes,
     /// So many entries have been looked at for rows without a partner.
@@ -279,7 +293,7 @@ impl HashJoin {
         let table = Table::new(plan);
         let [left, right] = [&plan.left, &plan.right].map(|side| Input::open(side, Demand::All));
         let (build, probe) = if table.is_left { (left, right) } else { (right, left) };
-        Self { table, build: Some(build), probe, probes: Probes::default(), swept: 0 }
+        Self { table, build, is_built: false, probe, probes: Probes::default(), swept: 0 }
     }
 }
 
@@ -287,9 +301,9 @@ impl HashJoin {
 impl Operator for HashJoin {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         let table = &mut self.table;
-        if let Some(mut build) = self.build.take() {
+        if !std::mem::replace(&mut self.is_built, true) {
             while let Some(rows) =
-                build.next_for(context, ALL, || needs(&table.plan, table.is_left)).await?
+                self.build.next_for(context, ALL, || needs(&table.plan, table.is_left)).await?
             {
                 table.extend(rows, &context.eval.borrow())?;
             }
@@ -315,5 +329,13 @@ impl Operator for HashJoin {
             }
         }
         self.probes.run(table, wanted, &context.eval.borrow()).map(Some)
+    }
+
+    fn rewind(&mut self) -> bool {
+        self.table.rewind();
+        self.build.rewind();
+        self.probe.rewind();
+        (self.is_built, self.probes, self.swept) = (false, Probes::default(), 0);
+        true
     }
 }

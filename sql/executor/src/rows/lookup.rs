@@ -46,6 +46,8 @@ pub(super) struct LookupJoin {
     is_batching: bool,
     /// It reads row by row only to stop at the first partner, which does not pay if each row costs a call to another node.
     batches_if_remote: bool,
+    /// Those two at the start of a run.
+    first_mode: (bool, bool),
     batch_sizes: ReadSizes,
     batch_rows_max: usize,
 }
@@ -62,6 +64,8 @@ impl LookupJoin {
         let needs_few = matches!(plan.kind, JoinType::Semi | JoinType::Anti)
             && plan.right.estimate.rows > partners_max;
         let is_system = right.is_none();
+        let is_batching = is_system || (!plan.on.is_empty() && !needs_few);
+        let batches_if_remote = !is_system && !plan.on.is_empty() && needs_few;
         Self {
             plan: plan.clone(),
             left: Input::open(&plan.left, Demand::All),
@@ -70,8 +74,9 @@ impl LookupJoin {
             probes: Probes::default(),
             singles: VecDeque::new(),
             single: None,
-            is_batching: is_system || (!plan.on.is_empty() && !needs_few),
-            batches_if_remote: !is_system && !plan.on.is_empty() && needs_few,
+            is_batching,
+            batches_if_remote,
+            first_mode: (is_batching, batches_if_remote),
             batch_sizes: ReadSizes::default(),
             batch_rows_max: (BATCH_KEYS_MAX / keys_per_row).clamp(1, BATCH_ROWS),
         }
@@ -193,5 +198,17 @@ impl Operator for LookupJoin {
         }
         self.batch_sizes.count(0, out.len());
         Ok(Some(out))
+    }
+
+    fn rewind(&mut self) -> bool {
+        self.left.rewind();
+        if let Some(right) = &mut self.right {
+            right.rewind();
+        }
+        self.table.rewind();
+        (self.probes, self.singles, self.single) = (Probes::default(), VecDeque::new(), None);
+        (self.is_batching, self.batches_if_remote) = self.first_mode;
+        self.batch_sizes = ReadSizes::default();
+        true
     }
 }

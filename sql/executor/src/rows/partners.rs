@@ -55,6 +55,16 @@ impl Partners {
         }
     }
 
+    /// Frees what the last [`seek`](Self::seek) has read.
+    pub fn rewind(&mut self) {
+        match self {
+            Self::Table(reader) => {
+                reader.rewind();
+            }
+            Self::Plan { running, .. } => *running = None,
+        }
+    }
+
     /// For EXPLAIN ANALYZE. The operators of a plan count their rows themselves.
     pub fn count(&self, context: &QueryContext, loops: usize, rows: usize) {
         if let Self::Table(reader) = self {

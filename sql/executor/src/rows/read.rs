@@ -14,7 +14,7 @@ use crate::table_code::TableCode;
 use async_trait::async_trait;
 use datum::Datum;
 use expr::work::STEP;
-use expr::{Expr, Needs};
+use expr::{Expr, Needs, Volatility};
 use plan::conditions::{fill_in_constants, reads};
 use plan::physical::{Division, Node, Read};
 use sql_base::Row;
@@ -34,9 +34,11 @@ const FEW_ROWS: usize = 4;
 pub struct Reader {
     node: Arc<Node>,
     plan: Arc<Read>,
-    /// Both `None` until it is positioned.
+    /// Both `None` until it is first positioned.
     cursor: Option<Cursor>,
     filter: Option<Filter>,
+    /// Whether `filter` is right for later runs too. `None` until the first rewind.
+    keeps_filter: Option<bool>,
     /// If it reads through the column cache. The cursor then gets only the spans that this cannot serve.
     columns: Option<Box<dyn ColumnScan>>,
     hits: Hits,
@@ -79,6 +81,7 @@ impl Reader {
             plan: plan.clone(),
             cursor: None,
             filter: None,
+            keeps_filter: None,
             columns: None,
             hits: Hits::default(),
             page_sizes: ReadSizes::default(),
@@ -297,6 +300,23 @@ impl Operator for Reader {
         let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
         Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
     }
+
+    fn rewind(&mut self) -> bool {
+        if !*self.keeps_filter.get_or_insert_with(|| self.plan.filter.iter().all(is_fixed)) {
+            self.filter = None;
+        }
+        (self.cursor, self.columns) = (None, None);
+        (self.hits, self.page_sizes) = (Hits::default(), ReadSizes::default());
+        self.scratch.fill(Datum::Null);
+        true
+    }
+}
+
+/// Whether the constant parts of `filter` have the same values in every run. The outer query may change a setting that a stable
+/// function reads.
+fn is_fixed(filter: &Expr) -> bool {
+    filter.volatility() == Volatility::Immutable
+        && !filter.any(&mut |part| matches!(part, Expr::Subquery { .. } | Expr::OuterColumn { .. }))
 }
 
 /// Whether its keys are computed from other rows.

@@ -195,6 +195,29 @@ impl Operator for Sort {
         }
         Ok(Some(out))
     }
+
+    fn rewind(&mut self) -> bool {
+        let Self {
+            node: _,
+            plan: _,
+            input,
+            positions: _,
+            held,
+            bound,
+            is_full,
+            handed_over,
+            is_done,
+            batch_rows,
+            taken,
+            tie,
+            has_lost_order,
+        } = self;
+        (*held, *bound, *handed_over, *tie) = (Held::default(), None, None, None);
+        (*is_full, *is_done, *has_lost_order) = (false, false, false);
+        (*batch_rows, *taken) = (0, 0);
+        input.rewind();
+        true
+    }
 }
 
 fn order(keys: &[SortKey], positions: &[usize], a: &Row, b: &Row) -> Ordering {

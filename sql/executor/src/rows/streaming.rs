@@ -55,6 +55,11 @@ impl Operator for Filter {
     ) -> SqlResult<bool> {
         self.input.read_rest(context, ALL, kept).await
     }
+
+    fn rewind(&mut self) -> bool {
+        self.input.rewind();
+        true
+    }
 }
 
 pub(super) struct Gate {
@@ -165,6 +170,13 @@ impl Operator for Project {
         kept: &Kept,
     ) -> SqlResult<bool> {
         self.input.read_rest(context, wanted, kept).await
+    }
+
+    fn rewind(&mut self) -> bool {
+        let Self { input, exprs: _, pending, computed } = self;
+        input.rewind();
+        (*pending, *computed) = (Vec::new().into_iter(), Computed::default());
+        true
     }
 }
 
@@ -280,6 +292,13 @@ impl Operator for Limit {
         let needed =
             if self.plan.ties.is_some() { ALL } else { skip.saturating_add(left.min(wanted)) };
         self.input.read_rest(context, needed, kept).await
+    }
+
+    fn rewind(&mut self) -> bool {
+        let Self { plan: _, input, counts, last } = self;
+        input.rewind();
+        (*counts, *last) = (None, None);
+        true
     }
 }
 

@@ -121,6 +121,11 @@ impl Operator for WithRef {
             None => Ok(()),
         }
     }
+
+    fn rewind(&mut self) -> bool {
+        self.read = 0;
+        true
+    }
 }
 
 /// The rows of a WITH query that have some values. The first execution reads and hashes all its rows.
@@ -166,6 +171,11 @@ impl Operator for KeyedRef {
         self.read += found.len();
         Ok((!found.is_empty()).then_some(found))
     }
+
+    fn rewind(&mut self) -> bool {
+        self.read = 0;
+        true
+    }
 }
 
 /// Rounds over a working table until one adds nothing. Without ALL, a row that was seen before is dropped, and so does
@@ -210,7 +220,8 @@ impl Recursion {
 #[async_trait]
 impl Operator for Recursion {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
-        let inner = context.within(self.frame.clone().or_else(|| context.with.clone()));
+        let mut inner = context.within(self.frame.clone().or_else(|| context.with.clone()));
+        inner.repeats = self.frame.is_some();
         let Some(rows) = self.current.next(&inner, wanted).await? else {
             if self.produced.is_empty() {
                 return Ok(None);
@@ -223,7 +234,10 @@ impl Operator for Recursion {
                 context,
                 FrameState { rows, kept, ..FrameState::default() },
             );
-            self.current = Input::open(&self.plan.step, Demand::All);
+            match inner.repeats {
+                true => self.current.rewind(),
+                false => self.current = Input::open(&self.plan.step, Demand::All),
+            }
             return Ok(Some(Vec::new()));
         };
         let mut fresh = Vec::new();
