@@ -5,7 +5,7 @@
 use super::keys::{self, ENTRY_BYTES};
 use crate::execution::{ALL, BATCH_ROWS, Batch, Demand, Input, Operator, QueryContext};
 use async_trait::async_trait;
-use core_domain::hash::{self, HashMap};
+use core_domain::hash::HashMap;
 use datum::Datum;
 use expr::work::STEP;
 use expr::{EvalContext, Expr, Needs};
@@ -26,12 +26,22 @@ pub(super) struct Table {
     plan: Arc<Join>,
     is_left: bool,
     entries: Vec<Entry>,
-    /// The first and the last entry with each key.
+    /// The first and the last entry with each [`JoinKey::Bytes`].
     chains: HashMap<SmallVec<u8, 24>, (usize, usize)>,
+    /// The same for each [`JoinKey::Word`].
+    word_chains: HashMap<i64, (usize, usize)>,
     key: Vec<u8>,
     /// The pair that the filter is tested on.
     pair: Row,
     kept: Kept,
+}
+
+enum JoinKey {
+    Null,
+    /// One value of eight bytes. Most joins are on an integer.
+    Word(i64),
+    /// It is in [`Table::key`].
+    Bytes,
 }
 
 struct Entry {
@@ -53,16 +63,23 @@ impl Table {
     pub fn new(plan: &Arc<Join>) -> Self {
         let (plan, is_left) = (plan.clone(), plan.method == JoinMethod::HashLeft);
         let (entries, chains, kept) = (Vec::new(), HashMap::default(), Kept::new());
-        Self { plan, is_left, entries, chains, key: Vec::new(), pair: Row::new(), kept }
+        let (word_chains, key, pair) = (HashMap::default(), Vec::new(), Row::new());
+        Self { plan, is_left, entries, chains, word_chains, key, pair, kept }
     }
 
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
+    /// The memory that its rows take.
+    pub fn bytes(&self) -> usize {
+        self.kept.counted()
+    }
+
     pub fn clear(&mut self) {
         self.entries.clear();
         self.chains.clear();
+        self.word_chains.clear();
         self.kept.give_back();
     }
 
@@ -82,37 +99,54 @@ impl Table {
             || (self.is_left && matches!(self.plan.kind, JoinType::Left | JoinType::Anti))
     }
 
-    /// Computes the key of a left or right row. False if it is NULL.
+    /// Computes the key of a left or right row.
+    #[inline]
     fn compute_key(
         &mut self,
         row: &[Datum],
         is_left: bool,
         eval: &EvalContext<'_>,
-    ) -> SqlResult<bool> {
+    ) -> SqlResult<JoinKey> {
         let exprs = self.plan.on.iter().map(|(left, right)| if is_left { left } else { right });
-        keys::of_exprs(exprs, row, eval, &mut self.key)
+        if self.plan.on.len() == 1
+            && let Some(Expr::Column { index, .. }) = exprs.clone().next()
+        {
+            match &row[*index] {
+                Datum::Int4(number) => return Ok(JoinKey::Word(i64::from(*number))),
+                Datum::Int8(number) => return Ok(JoinKey::Word(*number)),
+                _ => {}
+            }
+        }
+        if !keys::of_exprs(exprs, row, eval, &mut self.key)? {
+            return Ok(JoinKey::Null);
+        }
+        Ok(keys::as_word(&self.key).map_or(JoinKey::Bytes, JoinKey::Word))
     }
 
     pub fn extend(&mut self, rows: Vec<Row>, eval: &EvalContext<'_>) -> SqlResult<()> {
-        let mut bytes = 0;
-        self.entries.reserve(rows.len());
-        if !self.plan.on.is_empty() {
-            self.chains.reserve(rows.len());
-        }
-        for row in rows {
+        let (mut bytes, count) = (0, rows.len());
+        eval.charge(STEP * count)?;
+        self.entries.reserve(count);
+        for (done, row) in rows.into_iter().enumerate() {
             let at = self.entries.len();
-            if self.compute_key(&row, self.is_left, eval)? {
-                match self.chains.entry(SmallVec::from(&self.key[..])) {
-                    hash::Entry::Occupied(mut chain) => {
-                        self.entries[std::mem::replace(&mut chain.get_mut().1, at)].next = Some(at);
-                    }
-                    hash::Entry::Vacant(chain) => {
-                        chain.insert((at, at));
-                        bytes += ENTRY_BYTES + self.key.len();
-                    }
+            let keys_max = if self.plan.on.is_empty() { 1 } else { count - done };
+            let (chain, key_bytes) = match self.compute_key(&row, self.is_left, eval)? {
+                JoinKey::Word(word) => {
+                    self.word_chains.reserve(keys_max);
+                    (Some(self.word_chains.entry(word).or_insert((at, at))), size_of::<i64>())
                 }
-            } else if !self.keeps_unmatched() {
-                continue;
+                JoinKey::Bytes => {
+                    self.chains.reserve(keys_max);
+                    let chain = self.chains.entry(SmallVec::from(&self.key[..]));
+                    (Some(chain.or_insert((at, at))), self.key.len())
+                }
+                JoinKey::Null if self.keeps_unmatched() => (None, 0),
+                JoinKey::Null => continue,
+            };
+            match chain.map(|(_, last)| std::mem::replace(last, at)) {
+                Some(last) if last == at => bytes += ENTRY_BYTES + key_bytes,
+                Some(last) => self.entries[last].next = Some(at),
+                None => {}
             }
             bytes += size_of::<Entry>() + row_bytes(&row);
             self.entries.push(Entry { row, next: None, has_partner: false });
@@ -120,11 +154,18 @@ impl Table {
         self.kept.bytes(bytes)
     }
 
+    #[inline]
     pub fn probe(&mut self, row: Row, eval: &EvalContext<'_>) -> SqlResult<Probe> {
-        let is_whole = !self.entries.is_empty() && self.compute_key(&row, !self.is_left, eval)?;
-        let at =
-            is_whole.then(|| self.chains.get(&self.key[..])).flatten().map(|(first, _)| *first);
-        Ok(Probe { row, at, has_partner: false, is_final: false })
+        let key = match self.entries.is_empty() {
+            true => JoinKey::Null,
+            false => self.compute_key(&row, !self.is_left, eval)?,
+        };
+        let chain = match key {
+            JoinKey::Null => None,
+            JoinKey::Word(word) => self.word_chains.get(&word),
+            JoinKey::Bytes => self.chains.get(&self.key[..]),
+        };
+        Ok(Probe { row, at: chain.map(|(first, _)| *first), has_partner: false, is_final: false })
     }
 
     /// Adds the probe's pairs to `out` until that has `rows_max` rows. True when it has no more.

@@ -55,6 +55,11 @@ pub(super) fn of_exprs<'e>(
     Ok(is_whole)
 }
 
+/// A key without NULLs as a number, if it has eight bytes after its first marker. An integer's key gives that integer.
+pub(super) fn as_word(key: &[u8]) -> Option<i64> {
+    key.get(1..)?.try_into().ok().map(i64::from_le_bytes)
+}
+
 /// The key of a whole row.
 pub(super) fn of_row(row: &[Datum], fields: &[plan::Field]) -> SqlResult<Vec<u8>> {
     // Enough for integers.

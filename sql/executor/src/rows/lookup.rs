@@ -12,7 +12,6 @@ use expr::Needs;
 use plan::Access;
 use plan::physical::{Join, JoinType, Op};
 use sql_base::Row;
-use sql_base::memory::row_bytes;
 use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -106,12 +105,10 @@ impl LookupJoin {
         };
         reader.seek(context, rows)?;
         let rows_max = PARTNERS_PER_ROW_MAX * rows.len().max(wanted.min(BATCH_ROWS));
-        let mut bytes = 0;
         while let Some(mut partners) = reader.next(context, rows_max).await? {
             context.values().fetch(&mut partners, || join::needs(&self.plan, false)).await?;
-            bytes += partners.iter().map(|row| row_bytes(row)).sum::<usize>();
             self.table.extend(partners, &context.eval.borrow())?;
-            if self.table.len() > rows_max || bytes > PARTNER_BYTES_MAX {
+            if self.table.len() > rows_max || self.table.bytes() > PARTNER_BYTES_MAX {
                 return Ok(false);
             }
         }
