@@ -154,7 +154,8 @@ impl TableCode {
         let mut row = Vec::with_capacity(ordinals.len());
         for ordinal in ordinals {
             let ty = &self.table.columns[ordinal].ty.ty;
-            let number = match (ty, view.slot(self.slot(ordinal))?) {
+            let slot = view.slot(self.slot(ordinal))?;
+            let number = match (ty, &slot) {
                 (SqlType::Int4 | SqlType::Int8, Slot::Payload(bytes)) => codec::read_int(bytes),
                 _ => None,
             };
@@ -163,7 +164,7 @@ impl TableCode {
                 (_, Some(number)) if let Ok(small) = number.try_into() => {
                     row.push(Datum::Int4(small))
                 }
-                _ => row.push(self.column(view, ordinal)?),
+                _ => row.push(self.value_of(slot, ordinal)?),
             }
         }
         Ok(row)
@@ -186,8 +187,13 @@ impl TableCode {
     }
 
     pub fn column(&self, view: &RowView<'_>, ordinal: usize) -> SqlResult<Datum> {
+        self.value_of(view.slot(self.slot(ordinal))?, ordinal)
+    }
+
+    #[inline]
+    fn value_of(&self, slot: Slot<'_>, ordinal: usize) -> SqlResult<Datum> {
         let column = &self.table.columns[ordinal];
-        Ok(match view.slot(self.slot(ordinal))? {
+        Ok(match slot {
             Slot::Absent => self.missing[ordinal].clone(),
             Slot::Null => Datum::Null,
             Slot::Payload(bytes) => codec::read_datum(&column.ty.ty, bytes)?,
