@@ -82,6 +82,44 @@ async fn read_by_unique_index_follows_the_writes_of_its_block() {
     assert!(!is_fast(&mut client, &read("c"), "10\nSELECT 1").await);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn read_by_unique_index_finds_a_value_that_moves_between_rows() {
+    const SWAPS: usize = 100;
+    let (db, mut reader) = with_one_row().await;
+    reader.run("create table users (id int primary key, email text unique)").await;
+    reader.run("insert into users values (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')").await;
+    let read = |email: &str| format!("select email from users where email = '{email}'");
+    assert!(is_fast(&mut reader, &read("a"), "a\nSELECT 1").await);
+
+    let mut writers = Vec::new();
+    for (mut ids, [first, second]) in [([1, 2], ["a", "b"]), ([3, 4], ["c", "d"])] {
+        let mut writer = db.connect().await;
+        writers.push(tokio::spawn(async move {
+            for _ in 0..SWAPS {
+                ids.reverse();
+                let [one, other] = ids;
+                let swap = format!(
+                    "update users set email = null where id = {other};
+                     update users set email = '{first}' where id = {one};
+                     update users set email = '{second}' where id = {other}"
+                );
+                assert_eq!(writer.run(&swap).await, "UPDATE 1\nUPDATE 1\nUPDATE 1");
+            }
+        }));
+    }
+    let mut is_last_round = false;
+    while !is_last_round {
+        is_last_round = writers.iter().all(tokio::task::JoinHandle::is_finished);
+        for email in ["a", "b", "c", "d"] {
+            assert_eq!(reader.run(&read(email)).await, format!("{email}\nSELECT 1"));
+        }
+        tokio::task::yield_now().await;
+    }
+    for writer in writers {
+        writer.await.unwrap();
+    }
+}
+
 #[tokio::test]
 async fn row_of_constants_needs_no_transaction() {
     let (_db, mut client) = with_one_row().await;
