@@ -70,14 +70,19 @@ async fn begin_with_current_plan(
     prepared: &Arc<Prepared>,
     params: &Arc<[Datum]>,
 ) -> SqlResult<(Arc<VersionedPlan>, Arc<ExecContext>)> {
-    let (mut plan, mut chosen) = hold_tables(session, plan, prepared, params).await?;
+    let Held { mut plan, mut chosen, mut opened } =
+        hold_tables(session, plan, prepared, params).await?;
     let is_first = session.txn.snapshot_catalog.is_none();
     let keeps_snapshot = session.txn.isolation.keeps_snapshot();
     let mut is_kept = session.txn.as_of.is_some()
         || !is_first && (keeps_snapshot || session.routines.fixed_view().is_some());
     let (kv, snapshot) = loop {
         let has_ceiling = session.server.catalog.ceiling().is_some();
-        let (kv, snapshot) = take_snapshot(session, &plan, chosen.as_deref()).await?;
+        let kv = match opened.take() {
+            Some(kv) => kv,
+            None => open_transaction(session, &plan).await?,
+        };
+        let (kv, snapshot) = take_snapshot(session, kv, &plan, chosen.as_deref()).await?;
         // In this order: a newer catalog may come in between.
         let is_known = !session.server.catalog.is_outdated()
             || out_of_line(|| learn_schema(session, &*kv, &plan, snapshot)).await?;
@@ -97,7 +102,7 @@ async fn begin_with_current_plan(
             (false, _) => {}
         }
         if needs_snapshot || !is_current {
-            (plan, chosen) = hold_tables(session, &plan, prepared, params).await?;
+            Held { plan, chosen, opened } = hold_tables(session, &plan, prepared, params).await?;
         }
     };
     // A schema change that failed after a savepoint may have taken the snapshot.
@@ -177,8 +182,16 @@ async fn catch_up(session: &Session) -> SqlResult<()> {
     }
 }
 
-/// The plan that is current in the open transaction, which shares the tables that it writes and,
-/// in a block, those that it reads. Also returns those tables, if `params` have ruled out some partitions.
+struct Held {
+    /// The plan that is current in the open transaction.
+    plan: Arc<VersionedPlan>,
+    /// Its tables, if the parameters have ruled out some partitions.
+    chosen: Option<Box<ChosenLocks>>,
+    /// The transaction, if [`open_transaction`] has admitted this very plan and need not be called again.
+    opened: Option<Arc<dyn KvTransaction>>,
+}
+
+/// Opens the transaction, and shares the tables that the current plan writes and, in a block, those that it reads.
 ///
 /// # Errors
 /// 55P03 if a table stays locked; what has become wrong with the statement in the meantime.
@@ -187,7 +200,7 @@ async fn hold_tables(
     plan: &Arc<VersionedPlan>,
     prepared: &Arc<Prepared>,
     params: &[Datum],
-) -> SqlResult<(Arc<VersionedPlan>, Option<Box<ChosenLocks>>)> {
+) -> SqlResult<Held> {
     let mut plan = plan.clone();
     loop {
         let kv = open_transaction(session, &plan).await?;
@@ -224,11 +237,14 @@ async fn hold_tables(
         }
         // A plan on the transaction's own catalog is in no cache, so it would be bound again.
         if session.txn.catalog.is_some() && is_on_known_catalog(&session.server, &plan) {
-            return Ok((plan, chosen));
+            return Ok(Held { plan, chosen, opened: None });
         }
         let current = planning::plan_to_run(session, prepared).await?;
         if current.catalog.version() == plan.catalog.version() && session.txn.catalog.is_none() {
-            return Ok((current, chosen));
+            let is_admitted = Arc::ptr_eq(&current, &plan)
+                && plan.exclusive_tables.is_empty()
+                && plan.planned.as_of.is_none();
+            return Ok(Held { plan: current, chosen, opened: is_admitted.then_some(kv) });
         }
         plan = current;
     }
@@ -341,7 +357,8 @@ pub(crate) async fn begin_statement(
     plan: &VersionedPlan,
     params: Arc<[Datum]>,
 ) -> SqlResult<Arc<ExecContext>> {
-    let (kv, snapshot) = take_snapshot(session, plan, None).await?;
+    let kv = open_transaction(session, plan).await?;
+    let (kv, snapshot) = take_snapshot(session, kv, plan, None).await?;
     if session.txn.snapshot_catalog.is_none() && session.txn.isolation.keeps_snapshot() {
         out_of_line(|| find_snapshot_catalog(session, plan, snapshot)).await?;
     }
@@ -349,13 +366,13 @@ pub(crate) async fn begin_statement(
     exec_context(session, kv, snapshot, plan, params, None)
 }
 
-/// Begins the key-value statement.
+/// Begins the key-value statement in `kv`, which was opened for `plan`.
 async fn take_snapshot(
     session: &mut Session,
+    kv: Arc<dyn KvTransaction>,
     plan: &VersionedPlan,
     chosen: Option<&ChosenLocks>,
 ) -> SqlResult<(Arc<dyn KvTransaction>, Timestamp)> {
-    let kv = open_transaction(session, plan).await?;
     let is_raft =
         plan.planned.plan.writes() && !provisional::writes_provisionally(session, &*kv, plan)?;
     if !session.causal.dots.is_empty()
