@@ -256,8 +256,10 @@ impl Page {
     /// Of the first entry that is not below `key`, which must be in the page's span.
     fn position(&self, key: &[u8]) -> usize {
         let head = self.head(key);
-        // Unlike the steps of a binary search, these loads do not wait for each other.
-        let first = self.heads.iter().map(|own| u32::from(*own < head)).sum::<u32>() as usize;
+        // Unlike the steps of a binary search, these loads do not wait for each other. An overflow check would prevent
+        // vectorization.
+        let count = |below: u32, own: &u32| below.wrapping_add(u32::from(*own < head));
+        let first = self.heads.iter().fold(0, count) as usize;
         let ties = self.heads[first..].iter().take_while(|own| **own == head).count();
         first + self.entries[first..first + ties].partition_point(|entry| self.key(entry) < key)
     }
