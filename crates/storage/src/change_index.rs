@@ -101,7 +101,7 @@ impl ChangeIndex {
     /// `None` until the index has been [started](Self::start).
     pub fn recent_writes(&self) -> Option<RecentWrites<'_>> {
         let pending = self.pending.lock();
-        Some(self.filter.reader(pending.opened_at?, pending.newest_part))
+        Some(self.filter.reader(pending.opened_at?, pending.newest_part, pending.newest))
     }
 
     /// Where versions above `after` may be, of those written before this call that are not above `upto`. `None`: anywhere.

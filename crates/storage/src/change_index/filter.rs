@@ -24,6 +24,8 @@ pub struct RecentWrites<'a> {
     opened_at: Timestamp,
     /// Of the versions of large transactions, which the filter lacks.
     newest_part: Timestamp,
+    /// Of all versions that were written since the engine was opened.
+    newest: Timestamp,
     groups: Vec<u8>,
 }
 
@@ -41,8 +43,13 @@ impl WriteFilter {
         slot.store(slot.load(Ordering::Relaxed).max(at.0), Ordering::Relaxed);
     }
 
-    pub fn reader(&self, opened_at: Timestamp, newest_part: Timestamp) -> RecentWrites<'_> {
-        RecentWrites { filter: self, opened_at, newest_part, groups: Vec::new() }
+    pub fn reader(
+        &self,
+        opened_at: Timestamp,
+        newest_part: Timestamp,
+        newest: Timestamp,
+    ) -> RecentWrites<'_> {
+        RecentWrites { filter: self, opened_at, newest_part, newest, groups: Vec::new() }
     }
 
     fn slot(&self, groups: &[u8]) -> &AtomicU64 {
@@ -55,6 +62,9 @@ impl RecentWrites<'_> {
     pub fn is_unwritten_since(&mut self, key: &Key, at: Timestamp) -> bool {
         if at < self.opened_at.max(self.newest_part) {
             return false;
+        }
+        if self.newest <= at {
+            return true;
         }
         self.groups.clear();
         append_key(&mut self.groups, key.as_slice());
