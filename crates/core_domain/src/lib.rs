@@ -20,6 +20,7 @@
 //! handoff.rs      Hint: provisional writes
 //! prepared.rs     the keys of prepared transactions
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
+//! sorted_map.rs   its map, for keys that mostly ascend
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
 //! record.rs       the encoding of records that gain fields; the data format's number
 //! version.rs      ClusterVersion: which messages and records all nodes understand
@@ -69,6 +70,7 @@ pub mod round_trips;
 pub mod scan;
 pub mod scope;
 pub mod services;
+mod sorted_map;
 pub mod time;
 pub mod timeline;
 pub mod token;

@@ -12,6 +12,7 @@ use crate::id::TableId;
 use crate::key::{Key, Span, TABLE_KEY_HEADER, Value};
 use crate::kv::{SavepointId, ScanOptions, ScanPage};
 use crate::scan::SpansPage;
+use crate::sorted_map::SortedMap;
 use smallvec::SmallVec;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub type BufferedWrite = Option<Value>;
 #[derive(Clone, Debug, Default)]
 pub struct WriteBuffer {
     /// Each key's writes, oldest first: only the last counts, the others serve `rollback_to`.
-    writes: BTreeMap<Key, SmallVec<(u64, BufferedWrite), 1>>,
+    writes: SortedMap<SmallVec<(u64, BufferedWrite), 1>>,
     /// Keys in the order of their writes, for undoing.
     history: Vec<(u64, Key)>,
     sequence: u64,
@@ -60,7 +61,7 @@ impl WriteBuffer {
     fn push(&mut self, key: Key, write: BufferedWrite) {
         self.sequence += 1;
         self.bytes += size(&key, &write);
-        let stack = self.writes.entry(key.clone()).or_default();
+        let stack = self.writes.get_or_default(key.clone());
         if let Some((sequence, last)) = stack.last_mut()
             && *sequence > self.last_savepoint
         {
@@ -74,10 +75,6 @@ impl WriteBuffer {
 
     /// `None`: not written by this transaction. `Some(None)`: deleted by it.
     pub fn get(&self, key: &Key) -> Option<&BufferedWrite> {
-        // A statement mostly goes on above the keys that it has written.
-        if key > self.writes.last_key_value()?.0 {
-            return None;
-        }
         self.writes.get(key).and_then(|stack| stack.last()).map(|(_, write)| write)
     }
 
@@ -88,7 +85,7 @@ impl WriteBuffer {
 
     /// Whether anything between the two keys was written, or they themselves.
     pub fn touches(&self, first: &Key, last: &Key) -> bool {
-        self.writes.range(first..=last).next().is_some()
+        self.writes.range(first, Bound::Included(last)).next().is_some()
     }
 
     /// A number of its own, also when nothing was written since the last one: locks are told apart
@@ -125,7 +122,7 @@ impl WriteBuffer {
 
     /// As [`iter`](Self::iter), without copies.
     pub fn into_writes(self) -> impl Iterator<Item = (Key, BufferedWrite)> {
-        self.writes.into_iter().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
+        self.writes.into_entries().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
     }
 
     /// Takes the writes out, in key order; savepoints keep their places.
@@ -133,12 +130,12 @@ impl WriteBuffer {
         self.history.clear();
         self.bytes = 0;
         let writes = std::mem::take(&mut self.writes);
-        for (key, stack) in &writes {
+        for (key, stack) in writes.iter() {
             if let Some((place, _)) = stack.last() {
                 self.note_gone(key, *place);
             }
         }
-        writes.into_iter().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
+        writes.into_entries().filter_map(|(key, mut stack)| Some((key, stack.pop()?.1)))
     }
 
     /// `keys` are written now, without coming here.
@@ -185,8 +182,8 @@ impl WriteBuffer {
 
     /// Whether `span` may have writes, here or elsewhere by now.
     pub fn may_have(&self, span: &Span) -> bool {
-        let first = self.writes.range(&span.start..).next();
-        first.is_some_and(|(key, _)| span.contains(key)) || self.has_lost(span, 0)
+        let first = self.writes.first_from(&span.start);
+        first.is_some_and(|key| span.contains(key)) || self.has_lost(span, 0)
     }
 
     /// A place after every write so far: savepoints before it compare below.
@@ -244,7 +241,7 @@ impl WriteBuffer {
         if covered.is_empty() {
             return page;
         }
-        let own = self.writes.range((Bound::Included(&covered.start), upper));
+        let own = self.writes.range(&covered.start, upper);
         if own.clone().next().is_none() {
             return page;
         }
@@ -263,9 +260,8 @@ impl WriteBuffer {
         page: SpansPage,
         mark: u64,
     ) -> SpansPage {
-        let is_written = |span: Span| {
-            self.writes.range(&span.start..).next().is_some_and(|(key, _)| span.contains(key))
-        };
+        let is_written =
+            |span: Span| self.writes.first_from(&span.start).is_some_and(|key| span.contains(key));
         if self.writes.is_empty() || !page.covered(spans, options.reverse).any(is_written) {
             return page;
         }
