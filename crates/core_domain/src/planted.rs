@@ -147,6 +147,8 @@ listed_enum! {
         LearnersMissUnloggedWrites,
         /// The write filter does not note status records, so a leader does not look for them (rule 4).
         WriteFilterMissesRecords,
+        /// A leader does not read the keys of a part that the change index lists, so it misses copies and conflicts (rule 3).
+        PartsReadNoKeys,
     }
 }
 

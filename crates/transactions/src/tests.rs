@@ -39,6 +39,8 @@ use tokio::sync::Semaphore;
 struct FakeGroup {
     range: RangeId,
     engine: Arc<CrashEngine>,
+    /// `engine`, unless a test needs a change index.
+    applies_to: Arc<dyn Engine>,
     term: AtomicU64,
     leads: AtomicBool,
     /// Whether a majority answers it.
@@ -55,6 +57,7 @@ impl FakeGroup {
     fn new(range: RangeId, engine: Arc<CrashEngine>) -> Arc<Self> {
         Arc::new(Self {
             range,
+            applies_to: engine.clone(),
             engine,
             term: AtomicU64::new(1),
             leads: AtomicBool::new(true),
@@ -140,7 +143,7 @@ impl Group for FakeGroup {
                 None => batch.delete(op.cf, op.key),
             }
         }
-        self.engine.write(batch, false).expect("memory takes it");
+        self.applies_to.write(batch, false).expect("memory takes it");
         assert!(!self.panics.swap(false, Ordering::SeqCst), "as the test wants it");
         Ok(Applied::Ok)
     }

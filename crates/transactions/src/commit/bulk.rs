@@ -27,6 +27,7 @@
 //!   below every commit to come.
 
 use super::Committer;
+use super::changed_keys::ChangedKeys;
 use super::checks::recorded_commit;
 use crate::context::decision::Decision;
 use crate::context::proposal::{Evaluated, Frees, Obstacle};
@@ -221,6 +222,13 @@ impl Committer<'_> {
             let at = part.floor.max(Timestamp::ZERO.next());
             return Ok(self.propose_part(admission, part, part.writes.clone(), at, flight));
         }
+        // Whatever was written after a lock lies above the transaction's start (`lock/checks.rs`), and so do its own parts.
+        let start = Timestamp(txn.0);
+        let may_skip_reads = !is_unused && !part.absent && start < part.floor;
+        let mut changed_keys = match self.engine().change_index().filter(|_| may_skip_reads) {
+            Some(index) => ChangedKeys::find(index, &view, txn, span)?,
+            None => None,
+        };
         let own_view = view.clone().of(txn);
         let reading = view.reading(Timestamp::MAX);
         let mut reader = PointReader::new(self.engine(), part.writes.len()).with(fates(&reading));
@@ -231,6 +239,27 @@ impl Committer<'_> {
         let mut writes = WritePacker::default();
         for write in part.writes.iter() {
             let key = Key::from(write.key);
+            if changed_keys.as_mut().is_some_and(|changed| changed.excludes(&key))
+                && !unguarded.contains(&key)
+                && !foreign.contains(&key)
+            {
+                debug_assert!(
+                    is_planted(PlantedBug::PartsReadNoKeys)
+                        || is_planted(PlantedBug::ReadsRaiseNothing)
+                        || {
+                            let newest = reader.newest(&key)?;
+                            let met = reading.as_ref().and_then(|reading| reading.take_met());
+                            let has_changed =
+                                |seen| self.has_changed(seen, LockMode::Exclusive, newest.as_ref());
+                            reader.top() <= start
+                                && met.is_none()
+                                && !write.seen.is_some_and(has_changed)
+                        },
+                    "rule 3: a part of {txn} overlooks a version of {key}"
+                );
+                writes.push(WriteRef { seen: None, ..write });
+                continue;
+            }
             let newest = if is_unused { None } else { reader.newest(&key)? };
             at = at.max(reader.top().next());
             let met = reading.as_ref().and_then(|reading| reading.take_met());

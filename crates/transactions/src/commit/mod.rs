@@ -13,6 +13,7 @@
 
 pub(crate) mod async_commit;
 mod bulk;
+mod changed_keys;
 mod checks;
 pub(crate) mod one_log;
 mod one_phase;

@@ -335,6 +335,13 @@ impl View {
         later.map(|(txn, _)| Timestamp(txn.0)).fold(after, Timestamp::min)
     }
 
+    /// As [`stored_above`](Self::stored_above), for a writer, which also meets the versions of open transactions.
+    pub fn conflicts_stored_above(&self, after: Timestamp) -> Timestamp {
+        let all = self.map.iter().flat_map(|map| map.iter());
+        let open = all.filter(|(_, hidden)| matches!(hidden, Hidden::Open));
+        open.map(|(txn, _)| Timestamp(txn.0)).fold(self.stored_above(after), Timestamp::min)
+    }
+
     /// For a read at `at`; `Timestamp::MAX`: for a lock or a write, which nothing undecided passes.
     pub fn reading(&self, at: Timestamp) -> Option<Reading<'_>> {
         let map = self.map.as_deref()?;

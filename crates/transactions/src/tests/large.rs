@@ -35,6 +35,17 @@ fn led_by(clock: Arc<dyn Clock>) -> Leader {
     Leader { evaluator, group: FakeGroup::new(RANGE, engine), time }
 }
 
+fn with_change_index() -> Leader {
+    let engine: Arc<dyn Engine> = Arc::new(storage::CachedEngine::new(CrashEngine::new()));
+    engine.change_index().expect("it has one").start(Timestamp::ZERO);
+    let evaluator = Evaluator::new(engine.clone(), Arc::new(SystemClock::default()));
+    let time = Arc::new(Counter(AtomicU64::new(1000)));
+    evaluator.connect(time.clone());
+    let plain = FakeGroup::new(RANGE, Arc::new(CrashEngine::new()));
+    let group = FakeGroup { applies_to: engine, ..Arc::into_inner(plain).expect("not shared") };
+    Leader { evaluator, group: Arc::new(group), time }
+}
+
 impl Leader {
     /// Keys that must be new.
     pub(super) fn insert(
@@ -672,6 +683,40 @@ async fn planted_late_copies_win() {
     leader.done(first).await;
     let at = committed(leader.ask(leader.only(1, "a")).await);
     assert_eq!(leader.get("a", at).await, Some("first".into()));
+}
+
+/// Updates a row twice, delivers the first part again, and returns what is committed.
+async fn value_after_a_late_copy() -> Option<String> {
+    let leader = with_change_index();
+    committed(leader.ask(commit(1, "a", "old", None)).await);
+    leader.time.0.store(6000, Ordering::SeqCst);
+    let seen = leader.lock(5000, "a", LockMode::NoKeyExclusive).await;
+    leader.done(leader.update(5000, 1, "a", Some("first"), Some(seen))).await;
+    leader.lock(5000, "a", LockMode::NoKeyExclusive).await;
+    leader.done(leader.update(5000, 2, "a", Some("second"), Some(seen))).await;
+    leader.lock(5000, "a", LockMode::NoKeyExclusive).await;
+    leader.done(leader.update(5000, 1, "a", Some("first"), Some(seen))).await;
+    let at = committed(leader.ask(leader.only(5000, "a")).await);
+    leader.get("a", at).await
+}
+
+#[tokio::test]
+async fn the_change_index_reveals_a_late_copy() {
+    assert_eq!(value_after_a_late_copy().await, Some("second".into()));
+}
+
+#[tokio::test]
+async fn planted_parts_read_no_keys() {
+    plant(PlantedBug::PartsReadNoKeys);
+    assert_eq!(value_after_a_late_copy().await, Some("first".into()));
+}
+
+#[tokio::test]
+async fn the_change_index_reveals_an_open_version_below_the_writers_start() {
+    let leader = with_change_index();
+    leader.done(leader.insert(1, 1, &[("a", "1")])).await;
+    leader.time.0.store(6000, Ordering::SeqCst);
+    conflict(leader.ask(leader.update(5000, 1, "a", Some("2"), None)).await, "a", 1);
 }
 
 /// Given away and taken back within one term: what is on its way is not forgotten.
