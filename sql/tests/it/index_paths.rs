@@ -339,3 +339,13 @@ async fn keys_are_found_through_functions_of_rows() {
     let error = c.run("select id_of(t::early) from t").await;
     assert!(error.contains("23514"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn distinct_on_tests_no_row_beyond_its_limit() {
+    let mut c = Database::new().connect().await;
+    let table = "create table t (a int, id int, b int, primary key (a, id));
+        insert into t values (1, 1, 1), (1, 2, 1), (2, 3, 1), (3, 4, 0)";
+    run(&mut c, table).await;
+    let sql = "select distinct on (a) id from t where 10 / b > 0 order by a limit 2";
+    c.expect(&[(sql, "1\n3\nSELECT 2")]).await;
+}

@@ -5,6 +5,7 @@ use super::read_sizes::ReadSizes;
 use crate::execution::{ALL, BATCH_ROWS, Batch, Input, Operator, QueryContext};
 use async_trait::async_trait;
 use expr::Expr;
+use plan::conditions::is_leakproof;
 use plan::physical::Op;
 use sql_base::memory::Kept;
 use std::sync::Arc;
@@ -83,8 +84,12 @@ impl DistinctOn {
 impl Operator for DistinctOn {
     async fn next(&mut self, context: &QueryContext, wanted: usize) -> Batch {
         // Another input may compute values, which could fail or have effects for rows that are not wanted.
-        let count = match self.input.node.op {
-            Op::Read(_) => self.sizes.next(context, wanted, READ_GROWTH, BATCH_ROWS).max(wanted),
+        let is_harmless =
+            |filter: &Expr| !filter.calls_routine() && is_leakproof(filter, &|_| true);
+        let count = match &self.input.node.op {
+            Op::Read(read) if read.filter.iter().all(is_harmless) => {
+                self.sizes.next(context, wanted, READ_GROWTH, BATCH_ROWS).max(wanted)
+            }
             _ => wanted,
         };
         let Some(rows) = self.input.next(context, count).await? else { return Ok(None) };
