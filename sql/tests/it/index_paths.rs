@@ -349,3 +349,25 @@ async fn distinct_on_tests_no_row_beyond_its_limit() {
     let sql = "select distinct on (a) id from t where 10 / b > 0 order by a limit 2";
     c.expect(&[(sql, "1\n3\nSELECT 2")]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subnets_json_paths_and_null_safe_equalities_use_indexes() {
+    let (_db, mut c) = with_table().await;
+    let columns = "alter table t add address inet, add doc jsonb, add code text;
+        update t set address = '10.0.0.0'::inet + id, doc = jsonb_build_object('a', jsonb_build_array(id)), code = id || 'x'";
+    run(&mut c, columns).await;
+    let indexes = "create index on t (address); create index on t using gin (doc); create index on t (code); analyze t";
+    run(&mut c, indexes).await;
+    expect_few_keys(
+        &mut c,
+        &[
+            "address << '10.0.1.0/28'",
+            "code ilike '123%X'",
+            "doc @@ '$.a == 5'",
+            "doc @? '$.a ? (@ == 5)'",
+            "day is not distinct from '2020-03-01'",
+            "day is not distinct from null",
+        ],
+    )
+    .await;
+}
