@@ -4,6 +4,7 @@
 use super::table::{Layout, Table};
 use super::{FailPoints, Holds, ISOLATION_LEVELS, Workload};
 use crate::dice::Dice;
+use crate::faults::Injection;
 use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, outcome_of, require};
 use crate::timeline::now_ms;
@@ -20,12 +21,17 @@ const ROWS: i64 = 24;
 /// With more, a load deletes the oldest instead.
 const STORED_MAX: usize = 5;
 const CHUNKS_MAX: usize = 8;
+/// How long a copy of a part is delayed at most, and how long a transaction waits for such copies.
+const LATE_COPY_MS: u64 = 400;
 
 #[derive(Serialize, Deserialize)]
 pub struct Batches {
     row_bytes: usize,
     layout: Layout,
     holds: Holds,
+    /// Many parts arrive a second time, and some loads wait for that.
+    #[serde(default)]
+    has_late_copies: bool,
     #[serde(skip)]
     batches: RefCell<Vec<Batch>>,
 }
@@ -46,6 +52,9 @@ pub enum Operation {
     Load {
         copies: bool,
         revisions: i64,
+        /// Before its last update.
+        #[serde(default)]
+        awaits_late_copies: bool,
         commits: bool,
         isolation: IsolationLevel,
         hold_ms: u64,
@@ -67,15 +76,19 @@ impl Workload for Batches {
             row_bytes: dice.pick(&[150, 150, 3000]),
             layout,
             holds,
+            has_late_copies: dice.chance(50),
             batches: RefCell::default(),
         })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
+        let awaits_late_copies = self.has_late_copies && dice.chance(60);
         match dice.chance(30) {
             true => Operation::Load {
                 copies: dice.chance(40),
-                revisions: dice.key(3),
+                // The parts of the first update come late, those of the second are at risk, and the third reads the rows.
+                revisions: if awaits_late_copies { 3 } else { dice.key(3) },
+                awaits_late_copies,
                 commits: dice.chance(85),
                 isolation: dice.pick(&ISOLATION_LEVELS),
                 hold_ms: self.holds.ms(dice),
@@ -85,7 +98,7 @@ impl Workload for Batches {
     }
 
     fn tune(&self, dice: &mut Dice, cluster: &mut ClusterPlan) {
-        if dice.chance(70) {
+        if self.has_late_copies || dice.chance(70) {
             let limits = [Limit::LargeTransactionBytes, Limit::SpillBytes, Limit::LargePartKeys];
             cluster.shrunk_limits.extend(limits);
             if dice.chance(60) {
@@ -94,12 +107,24 @@ impl Workload for Batches {
         }
     }
 
+    fn injections(&self) -> Vec<Injection> {
+        let overtaken = Injection {
+            point: FailPoint::RequestOvertaken,
+            request: Some("bulk write".to_owned()),
+            per_mille: 200,
+            delay_ms_max: LATE_COPY_MS,
+        };
+        if self.has_late_copies { vec![overtaken] } else { Vec::new() }
+    }
+
     fn tables(&self) -> Vec<Table> {
         vec![Table::new("batches", "revision int, padding text", ROWS * BATCHES_MAX, self.layout)]
     }
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
-        let Operation::Load { copies, revisions, commits, isolation, hold_ms } = operation else {
+        let Operation::Load { copies, revisions, awaits_late_copies, commits, isolation, hold_ms } =
+            operation
+        else {
             return self.verify(session).await;
         };
         if let Some(oldest) = self.surplus() {
@@ -108,7 +133,13 @@ impl Workload for Batches {
         let number = self.batches.borrow().len();
         self.batches.borrow_mut().push(Batch { revision: revisions, ..Batch::default() });
         let body = async |session: &mut Session| {
-            self.load(session, number as i64, copies, revisions).await?;
+            self.load(session, number as i64, copies).await?;
+            for revision in 1..=revisions {
+                if awaits_late_copies && revision == revisions {
+                    await_late_copies(session, number as i64).await?;
+                }
+                revise(session, number as i64).await?;
+            }
             session.hold(hold_ms).await;
             if !commits {
                 session.run("ROLLBACK; BEGIN").await?;
@@ -157,13 +188,7 @@ impl Batches {
         stored.first().filter(|_| stored.len() >= STORED_MAX).map(|(number, _)| *number)
     }
 
-    async fn load(
-        &self,
-        session: &mut Session,
-        number: i64,
-        copies: bool,
-        revisions: i64,
-    ) -> Result<()> {
+    async fn load(&self, session: &mut Session, number: i64, copies: bool) -> Result<()> {
         // Shrunk chunks would turn a batch into thousands of keys, and a copy of the database would time out.
         let chunk_bytes = Limit::ValueChunkBytes.of(self.row_bytes);
         let row_bytes = self.row_bytes.min(CHUNKS_MAX * chunk_bytes);
@@ -181,19 +206,6 @@ impl Batches {
             let insert = "INSERT INTO batches SELECT n * $1::bigint + $2, 0, repeat('x', $3) FROM generate_series(0, $4::int) n";
             session.query(insert, &[BATCHES_MAX, number, row_bytes as i64, ROWS - 1]).await?;
         }
-        for _ in 0..revisions {
-            let ids = Vec::from_iter((0..ROWS).map(|row| row * BATCHES_MAX + number));
-            let updated = session
-                .run(&format!(
-                    "UPDATE batches SET revision = revision + 1 WHERE id = ANY (ARRAY{ids:?})"
-                ))
-                .await?;
-            require!(
-                updated.count() == ROWS,
-                "a transaction finds {} of its own rows",
-                updated.count()
-            );
-        }
         Ok(())
     }
 
@@ -207,4 +219,24 @@ impl Batches {
         }
         deleted.map(drop)
     }
+}
+
+/// Updates all rows of a batch that the transaction has loaded.
+async fn revise(session: &mut Session, number: i64) -> Result<()> {
+    let ids = Vec::from_iter((0..ROWS).map(|row| row * BATCHES_MAX + number));
+    let update =
+        format!("UPDATE batches SET revision = revision + 1 WHERE id = ANY (ARRAY{ids:?})");
+    let updated = session.run(&update).await?;
+    require!(updated.count() == ROWS, "a transaction finds {} of its own rows", updated.count());
+    Ok(())
+}
+
+/// Locks every other row of a batch, and pauses. This is when a late copy of a part could do harm: for the locked rows the leader
+/// relies on the change index, and the other rows, which it reads, raise the copy's timestamp above the newer versions.
+async fn await_late_copies(session: &mut Session, number: i64) -> Result<()> {
+    let ids = Vec::from_iter((0..ROWS).step_by(2).map(|row| row * BATCHES_MAX + number));
+    let lock = format!("SELECT true FROM batches WHERE id = ANY (ARRAY{ids:?}) FOR NO KEY UPDATE");
+    session.run(&lock).await?;
+    session.hold(LATE_COPY_MS).await;
+    Ok(())
 }
