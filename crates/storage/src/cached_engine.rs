@@ -179,6 +179,10 @@ impl<E: Engine> Engine for CachedEngine<E> {
         self.inner.replace(keep)
     }
 
+    fn replacements(&self) -> u64 {
+        self.inner.replacements()
+    }
+
     fn metrics(&self) -> Vec<EngineMetric> {
         let (row_bytes, row_hits) = self.rows.metrics();
         let own = [

@@ -21,6 +21,9 @@ use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;
 
+/// The first byte of the keys in [`Cf::Local`] that their owner can compute again from other records. [`Engine::replace`] drops them.
+pub const DERIVED_PREFIX: u8 = 0xfe;
+
 /// The column families.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
@@ -325,8 +328,14 @@ pub trait Engine: EngineReader + 'static {
 
     /// Deletes everything but the local family, without reading it, and puts the records of `keep`. All rows must have been
     /// deleted before, which empties the caches. It fails, and changes nothing, while a snapshot is held.
+    /// Local records under [`DERIVED_PREFIX`] are deleted too, and so are those from a damaged block on, unless they have a fixed name.
     fn replace(&self, _keep: &WriteBatch) -> StorageResult<()> {
         Err(StorageError::Io("this engine has no files to replace".into()))
+    }
+
+    /// How often [`replace`](Self::replace) has succeeded. It rises before any read sees the new database.
+    fn replacements(&self) -> u64 {
+        0
     }
 
     /// Facts for `/metrics`: name and value.

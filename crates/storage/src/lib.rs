@@ -59,8 +59,8 @@ pub use change_index::{ChangeIndex, Changed, RecentWrites};
 pub use crash_engine::CrashEngine;
 pub use disk_gate::DiskGate;
 pub use engine::{
-    BatchOp, Cf, DamagedFile, Engine, EngineIterator, EngineMetric, EngineReader, IterOptions,
-    WriteBatch,
+    BatchOp, Cf, DERIVED_PREFIX, DamagedFile, Engine, EngineIterator, EngineMetric, EngineReader,
+    IterOptions, WriteBatch,
 };
 pub use error::{StorageError, StorageResult};
 pub use export::export;

@@ -108,6 +108,7 @@ pub struct RocksEngine {
     idle_cursors: IdleCursors,
     findings: Arc<Findings>,
     named: NamedRecords,
+    replacements: AtomicU64,
     dir: PathBuf,
     low_space: LowSpace,
     /// The number of the last sync. Held while the next number is written, to keep their order.
@@ -250,6 +251,7 @@ impl RocksEngine {
         opener.gate.make_room_to_start();
         let engine = Self {
             named: NamedRecords::load(&db)?,
+            replacements: AtomicU64::new(0),
             db: RwLock::new(Some(Arc::new(db))),
             ingestion: Ingestion::new(dir, opener.file_options()),
             idle_cursors: IdleCursors::new()?,
@@ -533,6 +535,10 @@ impl Engine for RocksEngine {
 
     fn replace(&self, keep: &WriteBatch) -> StorageResult<()> {
         self.replace_database(keep)
+    }
+
+    fn replacements(&self) -> u64 {
+        self.replacements.load(Ordering::Acquire)
     }
 
     fn metrics(&self) -> Vec<crate::EngineMetric> {

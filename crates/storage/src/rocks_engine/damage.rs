@@ -10,16 +10,21 @@
 //! RESET   for each record: family (1 byte, its place in `Cf::ALL`), key length and value length (u32 LE each), key, value
 //!         then a crc32 of all that, u32 LE; the whole is sealed if the store is encrypted
 //! ```
+//!
+//! A backlog of provisional writes may not fit into memory. So full pages of records go ahead, in the same form, to the files
+//! `RESET-0`, `RESET-1` and so on. `RESET` then begins with the byte 0xff and their number, u32 LE. The previous release takes
+//! that for an unknown family and refuses to start, instead of losing the pages.
 
 use super::writes::{Writes, flush, stop_if_failed};
 use super::{Db, Opener, RocksEngine, classify, handle};
-use crate::engine::{BatchOp, Cf, DamagedFile, WriteBatch};
+use crate::engine::{BatchOp, Cf, DERIVED_PREFIX, DamagedFile, WriteBatch};
 use crate::error::{StorageError, StorageResult};
 use crate::fail_stop::{OrStop, replace_file, sync_directory};
+use crate::space::Claim;
 use bytes::{Buf, BufMut, Bytes};
 use encryption::Keyring;
 use parking_lot::Mutex;
-use rocksdb::{InfoLogger, IteratorMode, LogLevel, Options};
+use rocksdb::{Direction, InfoLogger, IteratorMode, LogLevel, Options};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
@@ -29,6 +34,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 const RESET_FILE: &str = "RESET";
+const PAGE_PREFIX: &str = "RESET-";
+const HAS_PAGES: u8 = 0xff;
+const PAGE_BYTES: usize = if cfg!(test) { 4 << 10 } else { 32 << 20 };
 /// How long a replacement waits for the database's cursors and snapshots to be dropped.
 const READERS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -123,10 +131,18 @@ impl NamedRecords {
         // Names are ASCII. Damage to what lies beyond them must not prevent a start.
         let mut options = rocksdb::ReadOptions::default();
         options.set_iterate_upper_bound([0x80]);
-        for entry in db.iterator_cf_opt(handle(db, Cf::Local), options, IteratorMode::Start) {
-            let (key, value) = entry.map_err(classify)?;
-            records.extend(is_name(&key).then(|| (key.into(), value.into())));
+        let mut cursor = db.raw_iterator_cf_opt(handle(db, Cf::Local), options);
+        cursor.seek_to_first();
+        while let Some((key, value)) = cursor.item() {
+            // A seek skips all numbered records with one prefix, such as a backlog of provisional writes.
+            if let Some(next) = next_possible_name(key) {
+                cursor.seek(next);
+            } else {
+                records.insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                cursor.next();
+            }
         }
+        cursor.status().map_err(classify)?;
         Ok(Self(Mutex::new(records)))
     }
 
@@ -145,6 +161,20 @@ impl NamedRecords {
 
 fn is_name(key: &[u8]) -> bool {
     key.iter().all(u8::is_ascii_graphic)
+}
+
+/// A key above `key` with no name between the two. `None` if `key` is a name.
+fn next_possible_name(key: &[u8]) -> Option<Vec<u8>> {
+    let at = key.iter().position(|byte| !byte.is_ascii_graphic())?;
+    let mut next = key[..at].to_vec();
+    if key[at] < b'!' {
+        next.push(b'!');
+    } else if let Some(last) = next.last_mut() {
+        *last += 1;
+    } else {
+        next.push(0x80);
+    }
+    Some(next)
 }
 
 impl RocksEngine {
@@ -205,19 +235,18 @@ impl RocksEngine {
             }
             std::thread::sleep(Duration::from_millis(1));
         };
-        let mut records = WriteBatch::new();
-        if let Some(db) = &*slot {
-            let readable =
-                db.iterator_cf(handle(db, Cf::Local), IteratorMode::Start).map_while(Result::ok);
-            readable.for_each(|(key, value)| records.put(Cf::Local, key, value));
-        }
+        let (pages, mut records) = match &*slot {
+            Some(db) => self.save_local_records(db)?,
+            None => (0, WriteBatch::new()),
+        };
         self.named
             .0
             .lock()
             .iter()
             .for_each(|(key, value)| records.put(Cf::Local, key.clone(), value.clone()));
         records.append(keep.clone());
-        write_reset_file(&self.dir, &records, &self.opener.keyring());
+        write_reset_file(&self.dir, RESET_FILE, pages, &records, &self.opener.keyring());
+        self.replacements.fetch_add(1, Ordering::AcqRel);
         *slot = None;
         let number = *self.last_sync.lock();
         let fresh = finish_reset(&self.dir, number, &self.opener)
@@ -229,32 +258,95 @@ impl RocksEngine {
         self.findings.paused.lock().clear();
         Ok(())
     }
+
+    /// Writes the readable local records to page files. Returns the number of files, and the records that did not fill one.
+    fn save_local_records(&self, db: &Db) -> StorageResult<(u32, WriteBatch)> {
+        let family = handle(db, Cf::Local);
+        let mut options = rocksdb::ReadOptions::default();
+        options.set_iterate_upper_bound([DERIVED_PREFIX]);
+        let below = db.iterator_cf_opt(family, options, IteratorMode::Start);
+        let after_derived = [DERIVED_PREFIX + 1];
+        let above = db.iterator_cf(family, IteratorMode::From(&after_derived, Direction::Forward));
+        let (mut pages, mut records) = (0, WriteBatch::new());
+        for (key, value) in below.map_while(Result::ok).chain(above.map_while(Result::ok)) {
+            records.put(Cf::Local, key, value);
+            if records.bytes() < PAGE_BYTES {
+                continue;
+            }
+            // Waiting for room would stop every reader, because the caller holds the database's lock.
+            if !self.opener.gate.has_room(Claim::Deletion, records.bytes() as u64) {
+                remove_pages(&self.dir);
+                return Err(StorageError::DiskFull("no room to copy the local records".into()));
+            }
+            let page = std::mem::take(&mut records);
+            write_reset_file(&self.dir, &page_name(pages), 0, &page, &self.opener.keyring());
+            pages += 1;
+        }
+        Ok((pages, records))
+    }
 }
 
 /// If there is a `RESET` file, replaces the closed database by one with that file's records and the sync `number`.
 pub(super) fn finish_reset(dir: &Path, number: u64, opener: &Opener) -> StorageResult<()> {
-    let path = dir.join(RESET_FILE);
-    let stored = match fs::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        read => read.map_err(|error| StorageError::Io(format!("{}: {error}", path.display())))?,
-    };
-    let content = opener.keyring().with_plain().unseal(RESET_FILE, stored).ok();
-    let records = content
-        .and_then(|content| decode(content.into()))
-        .ok_or_else(|| StorageError::Corruption(format!("{} is unreadable", path.display())))?;
-    Db::destroy(&Options::default(), dir).map_err(classify)?;
-    let db = opener.open(dir, false)?;
-    let mut batch = super::translate(&db, &records);
-    batch.put_cf(super::syncs(&db), number.to_be_bytes(), []);
-    Writes::default().write(&db, batch, false);
-    flush(&db);
-    fs::remove_file(&path).or_stop(path.display());
-    sync_directory(dir);
+    if let Some((pages, records)) = read_reset_file(dir, RESET_FILE, opener)? {
+        Db::destroy(&Options::default(), dir).map_err(classify)?;
+        let db = opener.open(dir, false)?;
+        for name in (0..pages).map(page_name) {
+            let (_, page) = read_reset_file(dir, &name, opener)?
+                .ok_or_else(|| StorageError::Corruption(format!("{name} is missing")))?;
+            Writes::default().write(&db, super::translate(&db, &page), false);
+            flush(&db);
+        }
+        let mut batch = super::translate(&db, &records);
+        batch.put_cf(super::syncs(&db), number.to_be_bytes(), []);
+        Writes::default().write(&db, batch, false);
+        flush(&db);
+        let path = dir.join(RESET_FILE);
+        fs::remove_file(&path).or_stop(path.display());
+        sync_directory(dir);
+    }
+    // A crash may also have left pages without a `RESET` file.
+    remove_pages(dir);
     Ok(())
 }
 
-fn write_reset_file(dir: &Path, records: &WriteBatch, keyring: &Keyring) {
+fn page_name(number: u32) -> String {
+    format!("{PAGE_PREFIX}{number}")
+}
+
+fn remove_pages(dir: &Path) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().starts_with(PAGE_PREFIX) {
+            let path = entry.path();
+            fs::remove_file(&path).or_stop(path.display());
+        }
+    }
+}
+
+/// The number of pages that go ahead of the file, and its records. `None` if it does not exist.
+fn read_reset_file(
+    dir: &Path,
+    name: &str,
+    opener: &Opener,
+) -> StorageResult<Option<(u32, WriteBatch)>> {
+    let path = dir.join(name);
+    let stored = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| StorageError::Io(format!("{}: {error}", path.display())))?,
+    };
+    let content = opener.keyring().with_plain().unseal(name, stored).ok();
+    content
+        .and_then(|content| decode(content.into()))
+        .map(Some)
+        .ok_or_else(|| StorageError::Corruption(format!("{} is unreadable", path.display())))
+}
+
+fn write_reset_file(dir: &Path, name: &str, pages: u32, records: &WriteBatch, keyring: &Keyring) {
     let mut bytes = Vec::new();
+    if pages > 0 {
+        bytes.put_u8(HAS_PAGES);
+        bytes.put_u32_le(pages);
+    }
     for op in records.ops() {
         if let BatchOp::Put { cf, key, value } = op {
             bytes.put_u8(*cf as u8);
@@ -265,13 +357,18 @@ fn write_reset_file(dir: &Path, records: &WriteBatch, keyring: &Keyring) {
         }
     }
     bytes.put_u32_le(crc32fast::hash(&bytes));
-    replace_file(dir, RESET_FILE, &keyring.seal(RESET_FILE, bytes));
+    replace_file(dir, name, &keyring.seal(name, bytes));
 }
 
-fn decode(mut bytes: Bytes) -> Option<WriteBatch> {
+fn decode(mut bytes: Bytes) -> Option<(u32, WriteBatch)> {
     let checksum = bytes.split_off(bytes.len().checked_sub(4)?).get_u32_le();
     if checksum != crc32fast::hash(&bytes) {
         return None;
+    }
+    let mut pages = 0;
+    if bytes.first() == Some(&HAS_PAGES) {
+        bytes.advance(1);
+        pages = bytes.try_get_u32_le().ok()?;
     }
     let mut records = WriteBatch::new();
     while let Ok(family) = bytes.try_get_u8() {
@@ -282,7 +379,7 @@ fn decode(mut bytes: Bytes) -> Option<WriteBatch> {
         }
         records.put(*Cf::ALL.get(usize::from(family))?, bytes.split_to(key), bytes.split_to(value));
     }
-    Some(records)
+    Some((pages, records))
 }
 
 #[cfg(test)]
@@ -376,12 +473,46 @@ mod tests {
     }
 
     #[test]
+    fn a_replacement_keeps_many_pages_of_local_records_and_drops_derived_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let numbered = |number: u32| [&b"log/"[..], &number.to_be_bytes()].concat();
+        let mut batch = WriteBatch::new();
+        (0..100).for_each(|number| batch.put(Cf::Local, numbered(number), vec![7; 150]));
+        batch.put(Cf::Local, vec![DERIVED_PREFIX, 1], "derived");
+        batch.put(Cf::Local, vec![DERIVED_PREFIX + 1, 1], "kept");
+        engine.write(batch, true).unwrap();
+
+        engine.replace(&WriteBatch::new()).unwrap();
+        let has = |key: &[u8]| engine.get(Cf::Local, key).unwrap().is_some();
+        assert!((0..100).all(|number| has(&numbered(number))));
+        assert!(!has(&[DERIVED_PREFIX, 1]) && has(&[DERIVED_PREFIX + 1, 1]));
+        assert_eq!(engine.replacements(), 1);
+        assert!(!dir.path().join(page_name(0)).exists());
+    }
+
+    #[test]
+    fn names_are_found_among_numbered_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let names = ["a", "a/!", "a/b", "a0", "~"];
+        let others: [&[u8]; 6] = [b"\0", b"a/\0\x01", b"a/\0\x02", b"a/\x90", b"~\x7f", b"\x7f"];
+        let mut batch = WriteBatch::new();
+        for key in names.map(str::as_bytes).into_iter().chain(others) {
+            batch.put(Cf::Local, key.to_vec(), "value");
+        }
+        engine.write(batch, true).unwrap();
+        let found = NamedRecords::load(&engine.db()).unwrap().0.into_inner();
+        assert_eq!(found.into_keys().collect::<Vec<_>>(), names.map(Bytes::from));
+    }
+
+    #[test]
     fn a_replacement_that_a_crash_interrupted_is_finished_at_the_next_start() {
         let dir = tempfile::tempdir().unwrap();
         fill(&RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap(), 0..10);
         let mut keep = WriteBatch::new();
         keep.put(Cf::Local, "identity", "node 1");
-        write_reset_file(dir.path(), &keep, &Keyring::default());
+        write_reset_file(dir.path(), RESET_FILE, 0, &keep, &Keyring::default());
         fs::remove_file(dir.path().join("CURRENT")).unwrap();
         let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
         assert_eq!(engine.get(Cf::Local, b"identity").unwrap().unwrap(), "node 1");

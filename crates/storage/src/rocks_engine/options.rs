@@ -80,7 +80,8 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
             family.set_compression_type(DBCompressionType::Lz4);
             family.set_periodic_compaction_seconds(FILE_AGE_MAX.as_secs());
         }
-        Cf::Lock => {
+        // Most reads of either look for an intent or a provisional write that is not there.
+        Cf::Lock | Cf::Local => {
             table.set_bloom_filter(10.0, false);
         }
         Cf::Raft => {
@@ -91,7 +92,6 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
             family.set_level_zero_stop_writes_trigger(48);
             family.set_compression_type(DBCompressionType::None);
         }
-        Cf::Local => {}
     }
     if cf == Cf::Data {
         fill_levels_from_the_top(&mut family, options);
