@@ -6,12 +6,18 @@
 //! later, by a transaction    ─▶ compared with what the table holds now ─▶ written, merged, or lost on record
 //! ```
 
+use crate::dot_set::DotSet;
+use crate::error::KvResult;
 use crate::id::TableId;
-use crate::key::{Key, Value};
+use crate::key::{Key, Span, Value};
+use crate::kv::ScanOptions;
+use crate::scan::SpansPage;
 use crate::time::Timestamp;
 use crate::token::Dot;
+use crate::write_buffer::BufferedWrite;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use std::fmt::Debug;
 use std::sync::Arc;
 
 /// One transaction's provisional writes.
@@ -75,14 +81,51 @@ pub struct LeftHint {
     pub nodes: usize,
 }
 
+/// A bounded number of hints, in the order of their writing.
+#[derive(Debug, Default)]
+pub struct HintPage {
+    pub hints: Vec<Arc<Hint>>,
+    /// If this is set, `hints` is not empty, and a next page may have more.
+    pub has_more: bool,
+}
+
+/// The provisional writes that a snapshot lacks. They stay the same for as long as this is held. Its reads may block on the disk, briefly.
+pub trait Overlay: Debug + Send + Sync {
+    /// `None` if no hint changes `key`.
+    ///
+    /// # Errors
+    /// Of the disk.
+    fn get(&self, key: &Key) -> KvResult<Option<BufferedWrite>>;
+
+    /// Applies the writes to `page`, which answered a scan of `spans`. The result may end earlier, and may be empty.
+    ///
+    /// # Errors
+    /// Of the disk.
+    fn lay_over(
+        &self,
+        spans: &[Span],
+        options: &ScanOptions,
+        page: SpansPage,
+    ) -> KvResult<SpansPage>;
+}
+
 /// A node's hand-off log, as whoever drains it sees it.
 #[async_trait]
 pub trait HandOff: Send + Sync {
-    /// Hints that this node should bring into their tables now, what comes first before what comes after it.
-    fn due(&self) -> Vec<Arc<Hint>>;
+    /// The first page of the hints that this node should bring into their tables now, apart from `skipped`.
+    ///
+    /// # Errors
+    /// Of the disk.
+    async fn due(&self, skipped: &DotSet) -> KvResult<HintPage>;
 
-    /// All that are known here and not in their tables yet.
-    fn pending(&self) -> Vec<Arc<Hint>>;
+    /// The hints that are known here and not in their tables yet. It reads no disk.
+    fn waiting(&self) -> DotSet;
+
+    /// The first page of those, apart from `skipped`. It may block on the disk, briefly.
+    ///
+    /// # Errors
+    /// Of the disk.
+    fn pending(&self, skipped: &DotSet) -> KvResult<HintPage>;
 
     /// The latest hint of each life of a node, those included that some snapshots here lack though their tables have
     /// them: whoever sees these has seen all.

@@ -18,6 +18,7 @@
 //! dropped.rs      spans that a transaction drops, until they are erased
 //! history.rs      Export: committed versions, for backups; holds on garbage collection
 //! handoff.rs      Hint: provisional writes
+//! dot_set.rs      DotSet: which hints, as runs of counters
 //! prepared.rs     the keys of prepared transactions
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! sorted_map.rs   its map, for keys that mostly ascend
@@ -44,6 +45,7 @@ pub mod blocking;
 mod boxed;
 pub mod change_log;
 pub mod consistency;
+mod dot_set;
 pub mod dropped;
 pub mod error;
 pub mod event;
@@ -79,9 +81,10 @@ pub mod write_buffer;
 
 pub use boxed::{OutOfLine, box_in_place, out_of_line};
 pub use consistency::{ConsistencyLevel, Guarantee, IsolationLevel, ReadWish};
+pub use dot_set::{DotSet, Origin};
 pub use error::{KvError, KvResult};
 pub use event::{AuditKind, DomainEvent, EventBus, LocalEvents, SeenEvent, Subscriber};
-pub use handoff::{HandOff, Hint, HintChange, LeftHint, Seen};
+pub use handoff::{HandOff, Hint, HintChange, HintPage, LeftHint, Overlay, Seen};
 pub use id::{
     ClusterId, Generation, LogSequenceNumber, NodeId, RangeId, ReplicaId, TableId, TxnId, Version,
 };

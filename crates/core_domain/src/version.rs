@@ -41,6 +41,8 @@ pub enum Feature {
     ApplyPacing,
     /// Headings in change logs, and a prepared transaction's log entry in rows of its own.
     ExtendedChangeLogs,
+    /// More provisional writes than an older node can hold in memory.
+    LargeBacklogs,
     /// Counters at the timestamp oracle.
     Counters,
     /// Requests for a split that name the generation of the range.
@@ -71,6 +73,7 @@ impl Feature {
             | Self::IdleWriters
             | Self::ApplyPacing
             | Self::ExtendedChangeLogs
+            | Self::LargeBacklogs
             | Self::Counters
             | Self::FencedSplits
             | Self::LargeValues
@@ -93,6 +96,7 @@ impl fmt::Display for Feature {
             Self::IdleWriters => "writers that let garbage collection pass",
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
+            Self::LargeBacklogs => "large backlogs of provisional writes",
             Self::FencedSplits => "splits of one generation",
             Self::LockRecovery => "locks that outlive their leader",
             Self::ShortLeases => "short leases",

@@ -37,8 +37,8 @@ use replication::{ApplyBacklog, LogDelay, NoTrace, SYSTEM_RANGE, Store, Tuning};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use transactions::Evaluator;
 use transactions::clock::ClusterClock;
+use transactions::{Evaluator, HintDisk};
 
 /// Everything that is no system key, until databases split it.
 const TABLES_RANGE: RangeId = RangeId(2);
@@ -159,10 +159,12 @@ impl Startup {
         // Before anything is served: a node of another cluster may have had this address.
         transport.belongs_to(&saved.identity);
         twins::refuse_second(transport, &greeter, &saved.identity, &others).await?;
+        let previous = saved.incarnation;
         (saved.incarnation, others.starts) =
             count_start(saved.incarnation.max(others.starts), unix_seconds());
         identity::save(engine, &saved)?;
         identity::save_others(engine, &others)?;
+        HintDisk(parts.engine.clone()).carry_over(previous, saved.incarnation)?;
 
         Ok(Self {
             recovery: Arc::new(AtomicU64::new(saved.identity.recovery)),

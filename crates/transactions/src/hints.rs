@@ -8,16 +8,22 @@
 //! key     "handoff-forgotten"
 //! value   format version, 1; postcard of timestamps by table: they have all hints that are not here any more
 //! ```
+//!
+//! These records are the log. `hints/derived.rs` has those that follow from it. Every call may block on the disk.
 
-use core_domain::blocking::spawn_blocking;
+mod derived;
+
+pub use derived::{HintSummary, HintVersion, OriginSummary};
+
 use core_domain::record::with_postcard;
 use core_domain::token::Dot;
 use core_domain::{Hint, HintChange, Key, KvError, KvResult, Seen, TableId, Timestamp, Value};
+use derived::between;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use storage::{Cf, Engine, IterOptions, WriteBatch};
+use storage::{Cf, Engine, WriteBatch};
 
 const PREFIX: &[u8] = b"handoff/";
 const END: &[u8] = b"handoff0";
@@ -27,7 +33,12 @@ const FORMAT: u8 = 2;
 const FORMAT_UNDATED: u8 = 1;
 const FORMAT_FORGOTTEN: u8 = 1;
 
+#[derive(Clone)]
 pub struct HintDisk(pub Arc<dyn Engine>);
+
+/// Changes of the log and of its derived records, which are written together.
+#[derive(Default)]
+pub struct HintBatch(WriteBatch);
 
 fn key(dot: Dot) -> Vec<u8> {
     let mut key = PREFIX.to_vec();
@@ -38,20 +49,23 @@ fn key(dot: Dot) -> Vec<u8> {
 }
 
 impl HintDisk {
-    /// In the order of their dots.
-    ///
     /// # Errors
     /// Of the disk, or what is damaged on it.
-    pub fn load(&self) -> KvResult<Vec<Hint>> {
-        let options = IterOptions {
-            lower: Some(PREFIX.to_vec()),
-            upper: Some(END.to_vec()),
-            ..IterOptions::default()
-        };
-        let mut cursor = self.0.iter(Cf::Local, options);
-        let mut hints = Vec::new();
+    pub fn hint(&self, dot: Dot) -> KvResult<Option<Hint>> {
+        self.0.get(Cf::Local, &key(dot))?.map(|stored| hint(&stored)).transpose()
+    }
+
+    /// About `bytes_max` of the hints behind `last`, in the order of their dots. Empty at the end of the log.
+    ///
+    /// # Errors
+    /// As [`hint`](Self::hint).
+    pub fn hints_after(&self, last: Option<Dot>, bytes_max: u64) -> KvResult<Vec<Hint>> {
+        let lower = last.map_or_else(|| PREFIX.to_vec(), |last| [key(last), vec![0]].concat());
+        let mut cursor = self.0.iter(Cf::Local, between(lower, END.to_vec()));
+        let (mut hints, mut bytes) = (Vec::new(), 0);
         cursor.seek_to_first();
-        while cursor.valid() {
+        while cursor.valid() && bytes < bytes_max {
+            bytes += cursor.value().len() as u64;
             hints.push(hint(cursor.value())?);
             cursor.next();
         }
@@ -59,47 +73,52 @@ impl HintDisk {
         Ok(hints)
     }
 
-    /// Durable when it returns.
-    ///
-    /// # Errors
-    /// Of the disk.
-    pub async fn save(&self, hints: Vec<Arc<Hint>>) -> KvResult<()> {
-        let mut batch = WriteBatch::new();
-        for hint in hints {
-            batch.put(Cf::Local, key(hint.dot), encode(FORMAT, &*hint));
-        }
-        self.write(batch, true).await
-    }
-
     /// By table: since when it has what was forgotten.
     ///
     /// # Errors
-    /// As [`load`](Self::load).
-    pub fn forgotten(&self) -> KvResult<HashMap<TableId, Timestamp>> {
+    /// As [`hint`](Self::hint).
+    pub fn forgotten(&self) -> KvResult<BTreeMap<TableId, Timestamp>> {
         let stored = self.0.get(Cf::Local, FORGOTTEN)?;
-        stored.map_or_else(|| Ok(HashMap::new()), |stored| decode(FORMAT_FORGOTTEN, &stored))
+        stored.map_or_else(|| Ok(BTreeMap::new()), |stored| decode(FORMAT_FORGOTTEN, &stored))
     }
 
-    /// They may come back in a crash, and `forgotten` be what it was before.
+    /// With `sync`, the batch is durable when this returns.
     ///
     /// # Errors
     /// Of the disk.
-    pub async fn forget(
-        &self,
-        dots: &[Dot],
-        forgotten: &HashMap<TableId, Timestamp>,
-    ) -> KvResult<()> {
-        let mut batch = WriteBatch::new();
-        batch.put(Cf::Local, FORGOTTEN.to_vec(), encode(FORMAT_FORGOTTEN, forgotten));
-        dots.iter().for_each(|dot| batch.delete(Cf::Local, key(*dot)));
-        self.write(batch, false).await
+    pub fn write(&self, batch: HintBatch, sync: bool) -> KvResult<()> {
+        Ok(self.0.write(batch.0, sync)?)
     }
 
-    /// A disk that stalls must not stall whoever has nothing to do with it.
-    async fn write(&self, batch: WriteBatch, sync: bool) -> KvResult<()> {
-        let engine = self.0.clone();
-        let written = spawn_blocking(move || engine.write(batch, sync));
-        Ok(written.await.map_err(|error| KvError::Internal(error.to_string()))??)
+    /// Rewrites the files of the log and of its derived records, without what was deleted. Blocks until that is done.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn compact(&self) -> KvResult<()> {
+        if !self.0.is_damaged() {
+            self.0.compact(Cf::Local, derived::START, derived::END)?;
+            self.0.compact(Cf::Local, PREFIX, END)?;
+        }
+        Ok(())
+    }
+
+    /// Rises when a damaged database is replaced. The derived records are gone then, and a part of the log may be.
+    pub fn replacements(&self) -> u64 {
+        self.0.replacements()
+    }
+}
+
+impl HintBatch {
+    pub fn put_hint(&mut self, hint: &Hint) {
+        self.0.put(Cf::Local, key(hint.dot), encode(FORMAT, hint));
+    }
+
+    pub fn delete_hint(&mut self, dot: Dot) {
+        self.0.delete(Cf::Local, key(dot));
+    }
+
+    pub fn set_forgotten(&mut self, forgotten: &BTreeMap<TableId, Timestamp>) {
+        self.0.put(Cf::Local, FORGOTTEN, encode(FORMAT_FORGOTTEN, forgotten));
     }
 }
 
@@ -140,8 +159,8 @@ mod tests {
     use core_domain::NodeId;
     use storage::CrashEngine;
 
-    #[tokio::test]
-    async fn what_was_saved_survives_a_crash_and_what_was_forgotten_is_gone() {
+    #[test]
+    fn what_was_saved_survives_a_crash_and_what_was_forgotten_is_gone() {
         let engine = Arc::new(CrashEngine::new());
         let hint = |counter| {
             let dot = Dot { node: NodeId(3), incarnation: 2, counter };
@@ -151,13 +170,22 @@ mod tests {
             Hint { dot, written_ms: 7, after: vec![], changes }
         };
         let disk = HintDisk(engine.clone());
-        disk.save(vec![Arc::new(hint(1)), Arc::new(hint(2))]).await.unwrap();
+        let mut batch = HintBatch::default();
+        batch.put_hint(&hint(1));
+        batch.put_hint(&hint(2));
+        disk.write(batch, true).unwrap();
         let disk = HintDisk(Arc::new(engine.crash(3)));
-        assert_eq!(disk.load().unwrap(), [hint(1), hint(2)]);
+        assert_eq!(disk.hints_after(None, u64::MAX).unwrap(), [hint(1), hint(2)]);
+        assert_eq!(disk.hints_after(None, 1).unwrap(), [hint(1)]);
+        assert_eq!(disk.hints_after(Some(hint(1).dot), 1).unwrap(), [hint(2)]);
         assert!(disk.forgotten().unwrap().is_empty());
-        let forgotten = HashMap::from([(TableId { group: 1, number: 7 }, Timestamp(5))]);
-        disk.forget(&[hint(1).dot], &forgotten).await.unwrap();
-        assert_eq!(disk.load().unwrap(), [hint(2)]);
+        let forgotten = BTreeMap::from([(TableId { group: 1, number: 7 }, Timestamp(5))]);
+        let mut batch = HintBatch::default();
+        batch.delete_hint(hint(1).dot);
+        batch.set_forgotten(&forgotten);
+        disk.write(batch, false).unwrap();
+        assert_eq!(disk.hint(hint(1).dot).unwrap(), None);
+        assert_eq!(disk.hint(hint(2).dot).unwrap(), Some(hint(2)));
         assert_eq!(disk.forgotten().unwrap(), forgotten);
     }
 

@@ -70,7 +70,7 @@ pub use commit::async_commit::ASYNC_KEYS_MAX;
 pub use commit::one_log::Share;
 pub use evaluator::{Evaluator, facts};
 pub use group::Group;
-pub use hints::HintDisk;
+pub use hints::{HintBatch, HintDisk, HintSummary, HintVersion, OriginSummary};
 pub use lock_table::deadlock::{Victim, WaitEdge, WaitReport};
 pub use lock_table::hand_over::{HeldLocks, Holder};
 pub use lock_table::{Acquired, LockTable, TXN_EXPIRY, TXN_QUIET, Ticket, Wake};

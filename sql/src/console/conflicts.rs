@@ -80,7 +80,7 @@ pub async fn conflicts(server: &Server, viewer: &Viewer) -> SqlResult<Conflicts>
     let ((pending, unheard), conflicts) =
         tokio::join!(pending, conflict_rows(server, &viewer.rights, &catalog));
     // Other nodes hold copies.
-    let pending = pending.into_iter().flatten().chain(server.provisional_writes(ROWS_MAX));
+    let pending = pending.into_iter().flatten().chain(server.provisional_writes(ROWS_MAX)?);
     let pending: BTreeMap<_, _> = pending
         .map(|write| ((write.written, write.id.clone(), write.key.clone()), write))
         .collect();

@@ -27,7 +27,7 @@ use core_domain::services::{Blocker, Service, ToBlocker, Tracker};
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    DomainEvent, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
+    DomainEvent, DotSet, HandOff, Hint, HintChange, Key, KvLocks, KvReads, KvTransaction, LockMode,
     LockedValue, NodeId, ReadAt, Timeline, Timestamp, Value, WaitPolicy,
 };
 use executor::execution::ExecContext;
@@ -63,6 +63,8 @@ const SCHEMA_INTERVAL: Duration = Duration::from_secs(2);
 const BATCH_HINTS_MAX: usize = 64;
 /// The same in bytes, unless one is larger.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
+/// After this time a round over a long backlog ends, so that the hints that had to wait are tried again.
+const ROUND_MAX: Duration = Duration::from_secs(10);
 
 /// Brings provisional writes into their tables until the server is dropped.
 pub fn drain_hand_off(server: &Arc<Server>) {
@@ -104,16 +106,51 @@ async fn drain(
     drained
 }
 
-/// What comes after a hint that has to wait, waits for it.
+/// Drains the due hints, a page at a time. `oldest` is the first hint of the last round.
+async fn drain_round(
+    server: &Arc<Server>,
+    log: &dyn HandOff,
+    oldest: &mut Option<Dot>,
+    failures: &mut Failures,
+    tracker: &Tracker,
+) {
+    let waiting = log.waiting();
+    failures.retain(|dot| waiting.contains(dot));
+    let (began, mut tried, mut stuck) = (Instant::now(), DotSet::default(), HashSet::new());
+    loop {
+        let page = match log.due(&tried).await {
+            Ok(page) => page,
+            Err(error) => {
+                tracker.end_attempt(Some(error.to_blocker()));
+                tracing::debug!(target: "sql::handoff::drain", %error, "failed to read provisional writes");
+                return;
+            }
+        };
+        let first = page.hints.first().map(|hint| hint.dot);
+        if tried.is_empty() && (std::mem::replace(oldest, first) != first || first.is_none()) {
+            tracker.finish();
+        }
+        let stuck_before = stuck.len();
+        drain_all(server, log, &page.hints, &mut stuck, failures, tracker).await;
+        // Waiting for stuck origins must not use up the time of the others.
+        let is_over = began.elapsed() >= ROUND_MAX && stuck.len() == stuck_before;
+        if !page.has_more || is_over || server.is_shutting_down() {
+            return;
+        }
+        page.hints.iter().for_each(|hint| tried.insert(hint.dot));
+        stuck.iter().for_each(|origin| tried.insert_origin(*origin));
+    }
+}
+
+/// What comes after a hint that has to wait, waits for it: its origin is `stuck`.
 async fn drain_all(
     server: &Arc<Server>,
     log: &dyn HandOff,
     mut due: &[Arc<Hint>],
+    stuck: &mut HashSet<Origin>,
     failures: &mut Failures,
     tracker: &Tracker,
 ) {
-    failures.retain(|dot| due.iter().any(|hint| hint.dot == dot));
-    let mut stuck = HashSet::new();
     let mut hints_max = BATCH_HINTS_MAX;
     while !due.is_empty() && !server.is_shutting_down() {
         let (now, later) = due.split_at(batch_len(due, hints_max));
@@ -176,12 +213,7 @@ async fn run(server: Weak<Server>, tracker: Tracker) {
             looked = Instant::now();
             server.catalog.known();
         }
-        let due = log.due();
-        let first = due.first().map(|hint| hint.dot);
-        if std::mem::replace(&mut oldest, first) != first {
-            tracker.finish();
-        }
-        drain_all(&server, &*log, &due, &mut failures, &tracker).await;
+        drain_round(&server, &*log, &mut oldest, &mut failures, &tracker).await;
         if tidied.elapsed() >= TIDY_INTERVAL && tidying.as_ref().is_none_or(JoinHandle::is_finished)
         {
             tidied = Instant::now();

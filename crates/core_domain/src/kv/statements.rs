@@ -3,9 +3,9 @@
 use super::SavepointId;
 use crate::consistency::{Guarantee, ReadWish};
 use crate::error::KvResult;
+use crate::handoff::Overlay;
 use crate::key::Span;
 use crate::time::Timestamp;
-use crate::write_buffer::WriteBuffer;
 use async_trait::async_trait;
 use std::sync::Arc;
 
@@ -82,7 +82,7 @@ pub struct StatementState {
     /// The snapshot may be read at any replica.
     pub near: Option<ReadWish>,
     /// Provisional writes on top of the snapshot.
-    pub hints: Option<Arc<WriteBuffer>>,
+    pub hints: Option<Arc<dyn Overlay>>,
     /// How the statement's reads have been served.
     pub guarantee: Guarantee,
 }

@@ -11,8 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
 use core_domain::placement::REPLICAS_DEFAULT;
-use core_domain::token::Dot;
-use core_domain::{KvStore, NodeId, NodeState, record};
+use core_domain::{DotSet, KvStore, NodeId, NodeState, record};
 use placement::{Census, NodePool};
 use query::TxnCoordinator;
 use replication::Store;
@@ -31,7 +30,7 @@ pub struct Decommissions {
     pub has_unrecorded: AtomicBool,
     transport: Arc<dyn Transport>,
     /// The provisional writes that were waiting when the order came.
-    acknowledged: Mutex<Option<BTreeSet<Dot>>>,
+    acknowledged: Mutex<Option<DotSet>>,
     /// Held from reading the registry to acting on it, so that an older record is never applied after a newer one.
     following: tokio::sync::Mutex<()>,
 }
@@ -153,9 +152,8 @@ impl Decommissions {
             // First, also just after a start: every write that the list below lacks is held back by this state.
             self.membership.declare(NodeState::Decommissioned);
         }
-        let hints = self.coordinator.hand_off().map(|log| log.pending()).unwrap_or_default();
-        let waiting: BTreeSet<Dot> = hints.iter().map(|hint| hint.dot).collect();
-        acknowledged.get_or_insert_with(|| waiting.clone()).intersection(&waiting).count() as u64
+        let waiting = self.coordinator.hand_off().map(|log| log.waiting()).unwrap_or_default();
+        acknowledged.get_or_insert_with(|| waiting.clone()).within(&waiting).len()
     }
 
     fn own_progress(&self) -> Result<Progress> {

@@ -1,170 +1,184 @@
-//! The hints that a node holds: who else has them, which are in their tables, and what readers see of them.
+//! What a node knows of the hints on its disk: which are merged, which other nodes have them, and which ones statements read.
 //!
 //! ```text
-//! hint 1/5   waits ─▶ drained at C ─▶ settled: every snapshot to come has it ─▶ forgotten
-//!            on n2, n4
-//! overlay    row 7: the latest value among those that wait, or that a snapshot lacks
+//! counters of one origin   1 ...... 40 ............. 70 .............. 900
+//!                          │ settled │ drained at 17, 23 │ waiting         │
+//!                            deleted   shown to snapshots  shown to all
+//!                            soon      below those times
 //! ```
 //!
-//! What it does not do: talk to the disk or to other nodes (log.rs).
+//! An origin's hints are drained in order, so each of these states is a few runs of counters, however long the backlog is.
+//!
+//! What it does not do: talk to the disk (`store.rs`) or to other nodes (`log.rs`).
 
-use crate::registry::UNKNOWN;
 use core_domain::token::Dot;
-use core_domain::{
-    Hint, HintChange, Key, KvError, KvResult, NodeId, Span, TableId, Timestamp, WriteBuffer,
-};
+use core_domain::{DotSet, Hint, NodeId, Origin, Span, TableId, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::ops::Bound;
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use transactions::HintSummary;
 
-/// Changes to one table that may wait at a node.
-const TABLE_CHANGES_MAX: usize = 100_000;
-/// Bytes of all that may wait there: it is in memory.
-const WAITING_BYTES_MAX: u64 = 256 << 20;
 /// A node that was silent for so long has its hints brought in by others.
-pub(crate) const GRACE: Duration = Duration::from_secs(10);
-/// How often nodes compare their hints.
-pub(crate) const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
-/// Bytes of hints in one message, unless one is larger.
-const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+const GRACE: Duration = Duration::from_secs(10);
+/// Dots of each origin in one question to another node.
+pub(super) const COMPARED_DOTS_MAX: usize = 512;
 
 /// What a node knows of hints that wait at another one.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Known {
+pub(super) struct Known {
     lacked: HashSet<Dot>,
     /// In their tables since then.
     drained: Vec<(Dot, Timestamp)>,
 }
 
+/// The hints that a node should drain.
+pub(super) struct Due {
+    /// Those that may be due. [`Self::admits`] decides.
+    pub candidates: DotSet,
+    silent: DotSet,
+    /// When the last hint was written that this node is responsible for.
+    last_ms: Option<u64>,
+}
+
+impl Due {
+    /// A node's own hints may have to come after those of other nodes, so it drains the earlier ones of those too.
+    pub fn admits(&self, hint: &Hint) -> bool {
+        Some(hint.written_ms) <= self.last_ms || self.silent.contains(hint.dot)
+    }
+}
+
 #[derive(Default)]
-pub(crate) struct HeldHints {
-    pub kept: BTreeMap<Dot, Kept>,
-    /// The writes of all that waits, the latest on top; `None`: to be laid again.
-    overlay: Option<Arc<WriteBuffer>>,
-    /// What a snapshot lacks that has the hints drained until then, but not all that are drained.
-    lacked: Option<(Timestamp, Arc<WriteBuffer>)>,
-    /// How many of all that is kept change a key.
-    pub keys: HashMap<Key, usize>,
-    /// Changes of each table among what waits, and the bytes of all.
-    counts: HashMap<TableId, usize>,
-    waiting_bytes: u64,
-    /// Of this node's present life.
+pub(super) struct HeldHints {
+    /// As it is on the disk.
+    summary: HintSummary,
+    /// How often the database had been replaced when the overlay was last known to be complete.
+    pub replacements: u64,
+    /// Of this node's present incarnation.
     pub last_counter: u64,
     /// Of the latest hint.
     pub clock_ms: u64,
     /// What was forgotten is in its tables since then: snapshots of these must not be older.
-    pub forgotten: HashMap<TableId, Timestamp>,
-    /// The last counter of each life that is known to be drained, and since when: they are drained in order.
-    last_drained: HashMap<(NodeId, u64), (u64, Timestamp)>,
-}
-
-pub(crate) struct Kept {
-    pub hint: Arc<Hint>,
-    pub drained: Option<Timestamp>,
-    pub since: Instant,
-    /// Found on the disk at the start: it may be in its tables already.
-    is_old: bool,
-    /// Every snapshot to come has it.
-    pub settled: bool,
-    /// Its writer does not know it. The writer has drained it before a restart, or lost it with a part of its disk. Only the
-    /// progress counter tells which, so this node drains it.
-    pub is_disowned: bool,
-    /// Other nodes that have it.
-    on: HashSet<NodeId>,
-}
-
-impl Kept {
-    /// By now its writer has sent it to the others, and whoever drained it has said so.
-    fn is_overdue(&self) -> bool {
-        let patience = match self.is_old {
-            true => GRACE,
-            false => COMPARE_INTERVAL,
-        };
-        self.since.elapsed() > patience
-    }
+    pub forgotten: BTreeMap<TableId, Timestamp>,
+    /// The hints up to each counter are in their tables since that time. Both ascend, and no list is empty. There is one entry
+    /// for each merge transaction whose hints are not settled.
+    drained: BTreeMap<Origin, VecDeque<(u64, Timestamp)>>,
+    /// The hints that each running statement, kept snapshot and cursor sees.
+    readers: Vec<Weak<DotSet>>,
+    /// Since when each origin has had waiting hints here.
+    since: BTreeMap<Origin, Instant>,
+    /// The waiting hints that each other node is known to have.
+    copies: BTreeMap<NodeId, DotSet>,
+    /// Their writer does not know them. It has drained them before a restart, or lost them with a part of its disk. Only the
+    /// progress counter tells which, so this node drains them.
+    disowned: DotSet,
+    /// What was on the disk at the start, and when that was. It may be in its tables already.
+    found: Option<(DotSet, Instant)>,
+    /// What waited when the last round of comparisons began.
+    last_round: DotSet,
+    /// By now their writer has sent them to the other nodes, and the node that drained them has said so.
+    overdue: DotSet,
 }
 
 impl HeldHints {
-    pub fn keep(&mut self, hints: Vec<Arc<Hint>>, is_old: bool) {
-        for hint in hints {
-            if self.kept.contains_key(&hint.dot) {
-                continue;
-            }
-            let in_order = hint.written_ms > self.clock_ms;
-            self.clock_ms = self.clock_ms.max(hint.written_ms);
-            match &mut self.overlay {
-                Some(overlay) if in_order => lay(Arc::make_mut(overlay), &hint),
-                overlay => *overlay = None,
-            }
-            self.lacked = None;
-            for change in &hint.changes {
-                *self.keys.entry(change.key.clone()).or_default() += 1;
-            }
-            hint.tables().for_each(|table| *self.counts.entry(table).or_default() += 1);
-            self.waiting_bytes += hint.bytes();
-            let (dot, since, on) = (hint.dot, Instant::now(), HashSet::new());
-            let kept =
-                Kept { hint, drained: None, since, is_old, settled: false, is_disowned: false, on };
-            self.kept.insert(dot, kept);
-            // It may have come into its table while it was written to the disk here.
-            if let Some(at) = self.drained_since(&dot) {
-                self.note_drained(dot, at);
+    /// Call it once, after the first [`set_summary`](Self::set_summary).
+    pub fn note_start(&mut self) {
+        self.found = Some((self.summary.held.clone(), Instant::now()));
+        for (origin, stored) in self.summary.origins.clone() {
+            if stored.settled > 0 {
+                self.note_drained(Dot::new(origin, stored.settled), stored.settled_at);
             }
         }
     }
 
-    /// At the latest; also of a hint that never was here.
-    fn drained_since(&self, dot: &Dot) -> Option<Timestamp> {
-        let (last, at) = self.last_drained.get(&(dot.node, dot.incarnation))?;
-        (dot.counter <= *last).then_some(*at)
+    pub fn summary(&self) -> &HintSummary {
+        &self.summary
+    }
+
+    pub fn set_summary(&mut self, summary: HintSummary) {
+        let waited = self.waiting();
+        self.since.retain(|origin, _| waited.has_origin(*origin));
+        for (origin, stored) in &summary.origins {
+            self.since.entry(*origin).or_insert_with(Instant::now);
+            self.clock_ms = self.clock_ms.max(stored.last_ms);
+        }
+        self.summary = summary;
+    }
+
+    /// When `dot` was drained, at the latest; also of a hint that never was here.
+    pub fn drained_since(&self, dot: Dot) -> Option<Timestamp> {
+        let marks = self.drained.get(&dot.origin())?;
+        marks.get(marks.partition_point(|(counter, _)| *counter < dot.counter)).map(|(_, at)| *at)
     }
 
     /// Whether a copy of it would be of no use here.
-    pub fn has_had(&self, dot: &Dot) -> bool {
-        self.kept.contains_key(dot) || self.drained_since(dot).is_some()
+    pub fn has_had(&self, dot: Dot) -> bool {
+        self.summary.held.contains(dot) || self.drained_since(dot).is_some()
     }
 
+    pub fn is_waiting(&self, dot: Dot) -> bool {
+        self.summary.held.contains(dot) && self.drained_since(dot).is_none()
+    }
+
+    /// This also covers the earlier hints of its origin, whose notices may have been lost.
     pub fn note_drained(&mut self, dot: Dot, at: Timestamp) {
-        let last = self.last_drained.entry((dot.node, dot.incarnation)).or_default();
-        if dot.counter > last.0 {
-            *last = (dot.counter, at);
+        let marks = self.drained.entry(dot.origin()).or_default();
+        if marks
+            .get(marks.partition_point(|(counter, _)| *counter < dot.counter))
+            .is_some_and(|(_, known)| *known <= at)
+        {
+            return;
         }
-        // With it all that came before it in the same life, of which the word may have been lost.
-        let first = Dot { counter: 0, ..dot };
-        for (_, kept) in self.kept.range_mut(first..=dot).rev() {
-            if kept.drained.is_some_and(|known| known <= at) {
-                break;
-            }
-            (self.overlay, self.lacked) = (None, None);
-            if kept.drained.replace(at).is_some() {
-                continue;
-            }
-            self.waiting_bytes -= kept.hint.bytes();
-            for table in kept.hint.tables() {
-                if let Some(count) = self.counts.get_mut(&table) {
-                    *count -= 1;
-                }
-            }
+        let start = marks.partition_point(|(_, known)| *known < at);
+        let end = marks.partition_point(|(counter, _)| *counter <= dot.counter);
+        marks.drain(start..end);
+        marks.insert(start, (dot.counter, at));
+        self.trim(dot.origin());
+    }
+
+    /// Drops the times that no snapshot will be compared with. The last one stays, to refuse late copies.
+    pub fn trim(&mut self, origin: Origin) {
+        let first = self.summary.held.next_after(Dot::new(origin, self.settled(origin)));
+        let first = first.map_or(u64::MAX, |dot| dot.counter);
+        if let Some(marks) = self.drained.get_mut(&origin) {
+            let unneeded = marks.partition_point(|(counter, _)| *counter < first);
+            let unneeded = unneeded.min(marks.len() - 1);
+            marks.drain(..unneeded);
         }
     }
 
-    pub fn forget(&mut self, dots: &[Dot]) {
-        self.lacked = None;
-        for kept in dots.iter().filter_map(|dot| self.kept.remove(dot)) {
-            for table in kept.hint.tables() {
-                let since = self.forgotten.entry(table).or_default();
-                *since = (*since).max(kept.drained.unwrap_or_default());
-            }
-            for change in &kept.hint.changes {
-                if let Some(count) = self.keys.get_mut(&change.key) {
-                    *count -= 1;
-                }
-            }
+    pub fn waiting(&self) -> DotSet {
+        self.lacked_at(Timestamp::MAX)
+    }
+
+    /// The hints that some snapshot may lack.
+    pub fn unsettled(&self) -> DotSet {
+        self.held_beyond(|origin| self.settled(origin))
+    }
+
+    /// The hints that a snapshot at `at` lacks, or `None`. Their versions stay on the disk while the result is alive.
+    pub fn pin_lacked(&mut self, at: Timestamp) -> Option<Arc<DotSet>> {
+        let lacked = self.lacked_at(at);
+        if lacked.is_empty() {
+            return None;
         }
-        self.keys.retain(|_, count| *count > 0);
-        self.counts.retain(|_, count| *count > 0);
+        if self.readers.len() == self.readers.capacity() {
+            self.readers.retain(|reader| reader.strong_count() > 0);
+        }
+        let lacked = Arc::new(lacked);
+        self.readers.push(Arc::downgrade(&lacked));
+        Some(lacked)
+    }
+
+    /// The hints that each present reader sees.
+    pub fn readers(&self) -> Vec<Arc<DotSet>> {
+        self.readers.iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// The settled hints that no reader sees. No later reader will.
+    pub fn deletable(&self) -> DotSet {
+        let settled = self.summary.held.without(&self.unsettled());
+        self.readers().iter().fold(settled, |rest, reader| rest.without(reader))
     }
 
     /// Snapshots of `spans` from here on have all that was forgotten. What is in no table has no hints.
@@ -173,109 +187,60 @@ impl HeldHints {
         tables.filter_map(|table| self.forgotten.get(&table).copied()).max().unwrap_or_default()
     }
 
-    /// Of all that waits.
-    fn overlay(&mut self) -> Arc<WriteBuffer> {
-        if let Some(overlay) = &self.overlay {
-            return overlay.clone();
-        }
-        let overlay = lay_all(self.waiting());
-        self.overlay.insert(overlay).clone()
-    }
-
-    /// Of all that a snapshot at `at` lacks.
-    pub fn overlay_at(&mut self, at: Timestamp) -> Arc<WriteBuffer> {
-        let drained = || self.kept.values().filter_map(|kept| kept.drained);
-        if drained().all(|drained| drained <= at) {
-            return self.overlay();
-        }
-        let has = drained().filter(|drained| *drained <= at).max().unwrap_or_default();
-        if let Some((_, known)) = self.lacked.as_ref().filter(|(until, _)| *until == has) {
-            return known.clone();
-        }
-        let lacks = |kept: &&Kept| kept.drained.is_none_or(|drained| drained > at);
-        let overlay = lay_all(self.kept.values().filter(lacks));
-        self.lacked = Some((has, overlay.clone()));
-        overlay
-    }
-
-    pub fn waiting(&self) -> impl Iterator<Item = &Kept> {
-        self.kept.values().filter(|kept| kept.drained.is_none())
-    }
-
-    /// Who has written one of the keys since `changes` were worked out came first.
-    pub fn check(&mut self, changes: &[HintChange]) -> KvResult<()> {
-        let overlay = self.overlay();
-        for change in changes {
-            if let (Some(seen), Some(latest)) = (&change.seen, overlay.get(&change.key))
-                && *latest != seen.value
-            {
-                return Err(KvError::Conflict { key: change.key.clone(), other: UNKNOWN });
-            }
-        }
-        let count = |table: TableId| self.counts.get(&table).copied().unwrap_or_default();
-        let mut tables = changes.iter().filter_map(|change| change.key.table());
-        let full = tables.find(|table| count(*table) + changes.len() > TABLE_CHANGES_MAX);
-        if let Some(table) = full {
-            let what = format!("{TABLE_CHANGES_MAX} provisional changes of one table");
-            return Err(KvError::HandOffFull { what, table: Some(table) });
-        }
-        if self.waiting_bytes + HintChange::bytes(changes) > WAITING_BYTES_MAX {
-            let what = format!("{} MB of provisional writes", WAITING_BYTES_MAX >> 20);
-            return Err(KvError::HandOffFull { what, table: None });
-        }
-        Ok(())
-    }
-
-    /// The latest hint of every life of a node, those included that some snapshots lack.
-    pub fn latest(&self) -> Vec<Dot> {
-        let mut latest = Vec::new();
-        let mut rest = self.kept.range(..);
-        while let Some((first, _)) = rest.next() {
-            let end = Dot { counter: u64::MAX, ..*first };
-            let of_life = self.kept.range(*first..=end);
-            latest.extend(of_life.last().map(|(dot, _)| *dot));
-            rest = self.kept.range((Bound::Excluded(end), Bound::Unbounded));
-        }
-        latest
-    }
-
-    /// What waits here and `node` lacks, the oldest first, as much as goes into one message.
-    pub fn missing(&self, node: NodeId, only_overdue: bool) -> Vec<Arc<Hint>> {
-        let lacks = |kept: &&Kept| {
-            kept.hint.dot.node != node
-                && !kept.on.contains(&node)
-                && (!only_overdue || kept.is_overdue())
+    /// What the node `own` should drain. `heard` tells when it last heard from another node.
+    pub fn due(&self, own: NodeId, heard: impl Fn(NodeId) -> Option<Instant>) -> Due {
+        let waiting = self.waiting();
+        let disowned = waiting.within(&self.disowned);
+        let is_own = |origin: Origin| {
+            (origin.0 == own && waiting.has_origin(origin)) || disowned.has_origin(origin)
         };
-        let mut missing: Vec<&Arc<Hint>> = self.waiting().filter(lacks).map(|k| &k.hint).collect();
-        missing.sort_by_key(|hint| (hint.written_ms, hint.dot));
-        let mut bytes = 0;
-        let fits = |hint: &&Arc<Hint>| {
-            let fits = bytes < MESSAGE_BYTES_MAX;
-            bytes += hint.bytes();
-            fits
-        };
-        missing.into_iter().take_while(fits).cloned().collect()
+        let origins = self.summary.origins.iter().filter(|(origin, _)| is_own(**origin));
+        let last_ms = origins.map(|(_, stored)| stored.last_ms).max();
+        let silent = waiting.clone().of_origins(|origin| {
+            let since = self.since.get(&origin).copied();
+            since.max(heard(origin.0)).is_some_and(|since| since.elapsed() > GRACE)
+        });
+        let candidates = if last_ms.is_some() { waiting } else { silent.clone() };
+        Due { candidates, silent, last_ms }
     }
 
-    /// What waits here and `node` should be asked about: its own hints, and those that it may lack.
+    /// What waits here and is not known to be on `node`.
+    pub fn missing(&self, node: NodeId) -> DotSet {
+        let foreign = self.waiting().of_origins(|(writer, _)| writer != node);
+        match self.copies.get(&node) {
+            Some(copies) => foreign.without(copies),
+            None => foreign,
+        }
+    }
+
+    /// Begins a round of comparisons. A hint is overdue once it has waited through a whole round.
+    pub fn begin_round(&mut self) {
+        let waiting = self.waiting();
+        for known in self.copies.values_mut().chain([&mut self.disowned]) {
+            *known = known.within(&waiting);
+        }
+        self.overdue = std::mem::replace(&mut self.last_round, waiting);
+        self.found.take_if(|(_, started)| started.elapsed() > GRACE);
+        if let Some((found, _)) = &self.found {
+            self.overdue = self.overdue.without(found);
+        }
+    }
+
+    /// The next page of what `node` should be asked about: its own hints, and those that it may lack.
     pub fn doubtful(&self, node: NodeId) -> Vec<Dot> {
-        let is_doubtful = |kept: &&Kept| {
-            kept.hint.dot.node == node || (!kept.on.contains(&node) && kept.is_overdue())
-        };
-        self.waiting().filter(is_doubtful).map(|kept| kept.hint.dot).collect()
+        let its_own = self.waiting().of_origins(|(writer, _)| writer == node);
+        let mut dots = its_own.first_of_each(COMPARED_DOTS_MAX);
+        dots.extend(self.missing(node).within(&self.overdue).first_of_each(COMPARED_DOTS_MAX));
+        dots
     }
 
     /// Of `dots`, which wait at another node.
     pub fn known(&self, dots: &[Dot]) -> Known {
         let mut known = Known::default();
         for dot in dots {
-            let drained = match self.kept.get(dot) {
-                Some(kept) => kept.drained,
-                None => self.drained_since(dot),
-            };
-            if let Some(at) = drained {
+            if let Some(at) = self.drained_since(*dot) {
                 known.drained.push((*dot, at));
-            } else if !self.has_had(dot) {
+            } else if !self.summary.held.contains(*dot) {
                 known.lacked.insert(*dot);
             }
         }
@@ -285,203 +250,36 @@ impl HeldHints {
     /// What `node` knows of `dots`.
     pub fn learn(&mut self, node: NodeId, dots: &[Dot], known: &Known) {
         for dot in dots {
-            let Some(kept) = self.kept.get_mut(dot) else { continue };
-            if known.lacked.contains(dot) {
-                kept.is_disowned |= dot.node == node;
-            } else {
-                kept.on.insert(node);
+            if !known.lacked.contains(dot) {
+                self.copies.entry(node).or_default().insert(*dot);
+            } else if dot.node == node {
+                self.disowned.insert(*dot);
             }
         }
-        known.drained.iter().for_each(|(dot, at)| self.note_drained(*dot, *at));
-    }
-}
-
-fn lay_all<'k>(kept: impl Iterator<Item = &'k Kept>) -> Arc<WriteBuffer> {
-    let mut hints: Vec<&Arc<Hint>> = kept.map(|kept| &kept.hint).collect();
-    hints.sort_by_key(|hint| (hint.written_ms, hint.dot));
-    let mut overlay = WriteBuffer::default();
-    hints.into_iter().for_each(|hint| lay(&mut overlay, hint));
-    Arc::new(overlay)
-}
-
-fn lay(overlay: &mut WriteBuffer, hint: &Hint) {
-    for change in &hint.changes {
-        match &change.value {
-            Some(value) => overlay.put(change.key.clone(), value.clone()),
-            None => overlay.delete(change.key.clone()),
+        for (dot, at) in &known.drained {
+            self.note_drained(*dot, *at);
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use bytes::Bytes;
-    use core_domain::Seen;
-
-    const TABLE: TableId = TableId { group: 1, number: 7 };
-
-    fn key(row: u8) -> Key {
-        Key::index_prefix(TABLE, u32::from(row))
+    fn settled(&self, origin: Origin) -> u64 {
+        self.summary.origins.get(&origin).map_or(0, |stored| stored.settled)
     }
 
-    fn change(row: u8, seen: Option<&'static str>, value: &'static str) -> HintChange {
-        let found = |seen: &'static str| Some(Bytes::from_static(seen.as_bytes()));
-        let seen = seen.map(|seen| Seen { value: found(seen), at: Timestamp(5) });
-        HintChange { key: key(row), value: Some(Bytes::from_static(value.as_bytes())), seen }
+    fn lacked_at(&self, at: Timestamp) -> DotSet {
+        self.held_beyond(|origin| {
+            let merged = self.drained.get(&origin).and_then(|marks| {
+                let last = marks.partition_point(|(_, drained)| *drained <= at).checked_sub(1)?;
+                Some(marks[last].0)
+            });
+            merged.unwrap_or(0).max(self.settled(origin))
+        })
     }
 
-    fn dot(counter: u64) -> Dot {
-        Dot { node: NodeId(3), incarnation: 1, counter }
-    }
-
-    /// Writes to row 1.
-    fn hint(counter: u64, text: &'static str) -> Arc<Hint> {
-        let changes = vec![change(1, None, text)];
-        Arc::new(Hint { dot: dot(counter), written_ms: counter, after: vec![], changes })
-    }
-
-    /// Hint `counter` writes its text.
-    fn log_of(counters: std::ops::RangeInclusive<u64>, texts: [&'static str; 3]) -> HeldHints {
-        let mut log = HeldHints::default();
-        for counter in counters {
-            log.keep(vec![hint(counter, texts[counter as usize - 1])], false);
+    fn held_beyond(&self, counter: impl Fn(Origin) -> u64) -> DotSet {
+        let mut dots = self.summary.held.clone();
+        for origin in self.summary.origins.keys() {
+            dots.remove_through(Dot::new(*origin, counter(*origin)));
         }
-        log
-    }
-
-    fn row_at(log: &mut HeldHints, at: u64) -> Option<Bytes> {
-        log.overlay_at(Timestamp(at)).get(&key(1)).cloned().flatten()
-    }
-
-    #[test]
-    fn a_snapshot_is_given_what_came_into_its_table_later_and_nothing_else() {
-        let mut log = log_of(1..=3, ["one", "two", "three"]);
-        log.note_drained(dot(1), Timestamp(10));
-        log.note_drained(dot(2), Timestamp(20));
-        log.note_drained(dot(3), Timestamp(30));
-        assert_eq!(row_at(&mut log, 5).as_deref(), Some(&b"three"[..]));
-        assert_eq!(row_at(&mut log, 25).as_deref(), Some(&b"three"[..]));
-        assert_eq!(row_at(&mut log, 30), None, "the table has it, and perhaps a newer one");
-        assert_eq!(row_at(&mut log, 25).as_deref(), Some(&b"three"[..]));
-    }
-
-    #[test]
-    fn the_latest_of_each_life_stands_for_those_before_it() {
-        let mut log = log_of(1..=3, ["one", "two", "three"]);
-        let other = |node, counter| Dot { node: NodeId(node), incarnation: 2, counter };
-        for dot in [other(3, 1), other(1, 7), other(1, 8)] {
-            log.keep(vec![Arc::new(Hint { dot, ..(*hint(1, "one")).clone() })], false);
-        }
-        assert_eq!(log.latest(), [other(1, 8), dot(3), other(3, 1)]);
-        assert_eq!(HeldHints::default().latest(), []);
-    }
-
-    #[test]
-    fn a_copy_that_comes_after_its_hint_was_forgotten_is_not_taken_up() {
-        let mut log = log_of(1..=3, ["one", "two", "three"]);
-        log.note_drained(dot(1), Timestamp(10));
-        log.note_drained(dot(2), Timestamp(20));
-        log.forget(&[dot(1), dot(2)]);
-        assert!(log.has_had(&dot(1)) && log.has_had(&dot(2)) && log.has_had(&dot(3)));
-        assert!(!log.has_had(&dot(4)));
-        assert!(!log.has_had(&Dot { incarnation: 2, ..dot(1) }), "a new life counts anew");
-        assert!(log.keys.contains_key(&key(1)), "hint 3 still waits");
-        let of = |table| Span::prefix(Key::table_prefix(table));
-        assert_eq!(log.forgotten_in(&[of(TABLE)]), Timestamp(20));
-        assert_eq!(log.forgotten_in(&[of(TableId { number: 8, ..TABLE })]), Timestamp::ZERO);
-        assert_eq!(log.forgotten_in(&[Span::all()]), Timestamp::ZERO, "the catalog is read so");
-    }
-
-    #[test]
-    fn a_change_of_what_somebody_else_has_changed_meanwhile_is_a_conflict() {
-        let mut log = log_of(1..=2, ["one", "two", ""]);
-        assert!(log.check(&[change(1, Some("two"), "new")]).is_ok());
-        let late = log.check(&[change(1, Some("one"), "new")]);
-        assert!(matches!(late, Err(KvError::Conflict { .. })), "{late:?}");
-        assert!(log.check(&[change(2, Some("one"), "new")]).is_ok());
-    }
-
-    #[test]
-    fn a_table_has_a_bounded_number_of_waiting_changes() {
-        let mut log = log_of(1..=1, ["one", "", ""]);
-        let many = vec![change(2, None, "x"); TABLE_CHANGES_MAX];
-        assert!(log.check(&many[1..]).is_ok());
-        let full = log.check(&many);
-        let is_full = |table| matches!(full, Err(KvError::HandOffFull { table: Some(of), .. }) if of == table);
-        assert!(is_full(TABLE), "{full:?}");
-        log.note_drained(dot(1), Timestamp(10));
-        assert!(log.check(&many).is_ok());
-    }
-
-    #[test]
-    fn another_node_is_sent_what_it_lacks_in_the_order_of_writing() {
-        let mut log = log_of(1..=3, ["one", "two", "three"]);
-        let sent = |log: &HeldHints, node| {
-            let missing = log.missing(NodeId(node), false);
-            missing.iter().map(|hint| hint.dot.counter).collect::<Vec<_>>()
-        };
-        assert_eq!(sent(&log, 1), [1, 2, 3]);
-        assert_eq!(sent(&log, 3), [0; 0], "it wrote them");
-        assert!(log.missing(NodeId(1), true).is_empty(), "they have just been written");
-        log.kept.get_mut(&dot(1)).unwrap().on.insert(NodeId(1));
-        log.note_drained(dot(2), Timestamp(10));
-        assert_eq!(sent(&log, 1), [3]);
-    }
-
-    #[test]
-    fn a_copy_that_comes_after_the_word_that_it_is_drained_does_not_wait() {
-        let mut log = HeldHints::default();
-        log.note_drained(dot(2), Timestamp(20));
-        assert!(log.has_had(&dot(1)) && log.has_had(&dot(2)) && !log.has_had(&dot(3)));
-        // They were being written to the disk when the word came.
-        log.keep(vec![hint(1, "one"), hint(2, "two")], false);
-        assert_eq!(log.waiting().count(), 0);
-        assert_eq!(row_at(&mut log, 10).as_deref(), Some(&b"two"[..]));
-        assert_eq!(row_at(&mut log, 20), None, "the table has it, and perhaps a newer one");
-    }
-
-    #[test]
-    fn the_word_that_a_hint_is_drained_is_also_of_those_before_it() {
-        let mut log = log_of(1..=3, ["one", "two", "three"]);
-        log.note_drained(dot(2), Timestamp(20));
-        assert_eq!(log.waiting().map(|kept| kept.hint.dot.counter).collect::<Vec<_>>(), [3]);
-        log.note_drained(dot(3), Timestamp(30));
-        assert_eq!(row_at(&mut log, 30), None, "an old value would cover the table's");
-        log.note_drained(dot(1), Timestamp(10));
-        assert_eq!(log.kept[&dot(1)].drained, Some(Timestamp(10)), "what is known better");
-        assert_eq!(log.counts.get(&TABLE), Some(&0));
-    }
-
-    /// Node 1 has all, node 2 the third and word of the first, node 3 wrote them.
-    #[test]
-    fn nodes_tell_each_other_what_they_lack_and_what_is_drained() {
-        let mut full = log_of(1..=3, ["one", "two", "three"]);
-        assert!(full.doubtful(NodeId(2)).is_empty(), "they have just been sent");
-        assert_eq!(full.doubtful(NodeId(3)), [dot(1), dot(2), dot(3)], "it may have drained them");
-        for kept in full.kept.values_mut() {
-            kept.since -= 2 * COMPARE_INTERVAL;
-        }
-        let mut holed = log_of(3..=3, ["one", "two", "three"]);
-        holed.note_drained(dot(1), Timestamp(10));
-
-        let asked = full.doubtful(NodeId(2));
-        let known = holed.known(&asked);
-        let drained = vec![(dot(1), Timestamp(10))];
-        assert_eq!(known, Known { lacked: HashSet::from([dot(2)]), drained });
-        full.learn(NodeId(2), &asked, &known);
-        let missing = full.missing(NodeId(2), true);
-        assert_eq!(missing.iter().map(|hint| hint.dot).collect::<Vec<_>>(), [dot(2)]);
-        holed.keep(missing, false);
-        let known = holed.known(&full.doubtful(NodeId(2)));
-        full.learn(NodeId(2), &[dot(2)], &known);
-        assert!(full.doubtful(NodeId(2)).is_empty(), "nothing is asked twice");
-
-        assert!(full.waiting().all(|kept| !kept.is_disowned));
-
-        // Their writer may have lost them.
-        let known = HeldHints::default().known(&[dot(2), dot(3)]);
-        full.learn(NodeId(3), &[dot(2), dot(3)], &known);
-        assert_eq!(full.waiting().filter(|kept| kept.is_disowned).count(), 2);
+        dots
     }
 }

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! What it does not do: know tables, or resolve anything. A node brings its own hints in, and those of
-//! a node that was silent for [`GRACE`]; that none is brought in twice is seen to by whoever drains.
+//! a node that was silent for ten seconds; that none is brought in twice is seen to by whoever drains.
 //!
 //! # Read repair
 //!
@@ -30,34 +30,44 @@
 //!   later one, is drained is refused. A restart forgets such words; then a hint may be shown once
 //!   more until a node that knows is asked. It is never drained twice: progress is in the tables' store.
 //! - A writer that does not know its own hint may have lost it. A node that has a copy then drains it.
-//! - What was on the disk at the start may have been drained: others than its writer are asked after [`GRACE`].
-//! - Copies count towards a table's quota here, but are always taken: only a node's own writes are refused.
+//! - What was on the disk at the start may have been drained: others than its writer are asked after ten seconds.
+//! - A question has the first page of each origin's hints. The next page follows once these are answered and copied, so a broken
+//!   link costs one page.
 
-use crate::handoff::held_hints::{COMPARE_INTERVAL, GRACE, HeldHints, Kept, Known};
+use crate::handoff::held_hints::{COMPARED_DOTS_MAX, Known};
+use crate::handoff::store::{HintStore, Served};
 use crate::routing::range_service::{decode, encode};
 use crate::routing::sender::RangeSender;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::Handler;
 use core_domain::blocking::spawn_blocking;
-use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::token::Dot;
 use core_domain::{
-    HandOff, Hint, HintChange, Key, KvError, KvResult, LeftHint, NodeId, NodeState, Span, TableId,
-    Timestamp, WriteBuffer,
+    DotSet, Feature, HandOff, Hint, HintChange, HintPage, Key, KvError, KvResult, LeftHint, NodeId,
+    NodeState, Overlay, Span, Timestamp,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use transactions::HintDisk;
 
 const HANDOFF_SERVICE: &str = "handoff";
 const DRAIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between rounds of comparing, and between rounds of forgetting.
+const UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
+/// A round of comparing begins no page after this time, so that one node's backlog does not delay the repairs of another.
+const COMPARE_ROUND_MAX: Duration = Duration::from_secs(2);
 /// Bytes of one transaction's provisional writes.
 pub(crate) const HINT_BYTES_MAX: u64 = 2 << 20;
+/// Bytes of a node's hints while the cluster may have nodes of the previous release, which keep all hints in memory.
+const IN_MEMORY_BYTES_MAX: u64 = 256 << 20;
+/// A commit does not wait for a node that lacks more hints than this, or more pages of them. Read repair brings those.
+const AWAITED_HINTS_MAX: u64 = 4096;
+const AWAITED_PAGES_MAX: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 enum Message {
@@ -76,18 +86,22 @@ enum Answer {
     Known(Known),
 }
 
+/// What is copied to another node.
+#[derive(Clone, Copy)]
+enum Goal<'a> {
+    /// All that was written until this time. A copy counts only with all that comes before it: no node could drain it otherwise.
+    Until(u64),
+    /// Those of these that the node has turned out to lack.
+    Repair(&'a DotSet),
+}
+
 /// Empty until the node takes provisional writes.
 pub(crate) type HandOffSlot = Arc<OnceLock<Arc<HandOffLog>>>;
 
 pub(crate) struct HandOffLog {
     sender: Arc<RangeSender>,
-    disk: HintDisk,
-    /// Of this node's present life: no dot comes twice.
-    incarnation: u64,
-    state: Mutex<HeldHints>,
-    /// Whether eventual readers have to look here.
-    in_use: AtomicBool,
-    /// Dots reach the disk in their order, without a gap.
+    store: Arc<HintStore>,
+    /// Writers wait here for their turn, and not each on a thread of its own.
     appending: tokio::sync::Mutex<()>,
     /// Copies that other nodes turned out to lack.
     repaired: AtomicU64,
@@ -101,16 +115,11 @@ impl HandOffLog {
     /// # Errors
     /// Of the disk, or what is damaged on it.
     pub fn open(sender: Arc<RangeSender>, incarnation: u64) -> KvResult<Arc<Self>> {
-        let mut state = HeldHints::default();
         let disk = HintDisk(sender.store.engine().clone());
-        state.keep(disk.load()?.into_iter().map(Arc::new).collect(), true);
-        state.forgotten = disk.forgotten()?;
+        let store = Arc::new(HintStore::open(disk, (sender.node(), incarnation))?);
         let log = Arc::new(Self {
-            in_use: AtomicBool::new(!state.kept.is_empty()),
             sender,
-            disk,
-            incarnation,
-            state: Mutex::new(state),
+            store,
             appending: tokio::sync::Mutex::default(),
             repaired: AtomicU64::new(0),
             copying: Mutex::default(),
@@ -122,7 +131,7 @@ impl HandOffLog {
     }
 
     /// Makes a hint of `changes` and answers once it is on the disks of this node and of `copies` others,
-    /// or of all that can be reached. `after`: the hints that their writer saw.
+    /// or of all that can be reached and are not far behind. `after`: the hints that their writer saw.
     ///
     /// # Errors
     /// `Conflict`: somebody here was faster. `HandOffFull`. `DiskFull`, and others of the disk.
@@ -133,37 +142,20 @@ impl HandOffLog {
         copies: usize,
     ) -> KvResult<LeftHint> {
         self.sender.evaluator().refuse_more()?;
-        let hint = {
+        self.refuse_beyond_memory(&changes)?;
+        let (dot, written_ms) = {
             let _turn = self.appending.lock().await;
-            let hint = {
-                let mut state = self.state.lock();
-                state.check(&changes)?;
-                let counter = match is_planted(PlantedBug::DotsAreReused) {
-                    true => 1,
-                    false => state.last_counter + 1,
-                };
-                let dot = Dot { node: self.sender.node(), incarnation: self.incarnation, counter };
-                let now_ms = core_domain::time::cluster_micros().cast_unsigned() / 1000;
-                let written_ms = now_ms.max(state.clock_ms + 1);
-                Arc::new(Hint { dot, written_ms, after, changes })
-            };
-            self.disk.save(vec![hint.clone()]).await?;
-            let mut state = self.state.lock();
-            let (dot, last) = (hint.dot, state.last_counter);
-            assert!(
-                dot.counter == last + 1 || is_planted(PlantedBug::DotsAreReused),
-                "rule 19: {dot:?} does not follow counter {last}"
-            );
-            state.last_counter = hint.dot.counter;
-            state.keep(vec![hint.clone()], false);
-            self.in_use.store(true, Ordering::Release);
-            hint
+            let now_ms = core_domain::time::cluster_micros().cast_unsigned() / 1000;
+            self.on_disk(move |store| store.append(changes, after, now_ms)).await?
         };
         let (told, mut answers) = tokio::sync::mpsc::unbounded_channel();
         for (node, address) in self.sender.liveness.reachable() {
-            let (log, written_ms, told) = (self.clone(), hint.written_ms, told.clone());
+            if self.store.state.lock().missing(node).len() > AWAITED_HINTS_MAX {
+                continue;
+            }
+            let (log, told) = (self.clone(), told.clone());
             tokio::spawn(async move {
-                if log.catch_up(node, &address, Some(written_ms)).await {
+                if log.catch_up(node, &address, Goal::Until(written_ms)).await {
                     let _ = told.send(()); // Enough may have answered.
                 }
             });
@@ -173,39 +165,75 @@ impl HandOffLog {
         while nodes <= copies && answers.recv().await.is_some() {
             nodes += 1;
         }
-        Ok(LeftHint { dot: hint.dot, nodes })
+        Ok(LeftHint { dot, nodes })
     }
 
-    /// Brings `node` what was written until `upto_ms`; `None`: what is overdue. A copy counts only with all that comes
-    /// before it: nobody could drain it otherwise.
-    async fn catch_up(&self, node: NodeId, address: &str, upto_ms: Option<u64>) -> bool {
+    /// Until the upgrade is finished, a node of the previous release may get these hints as copies, or open this directory.
+    fn refuse_beyond_memory(&self, changes: &[HintChange]) -> KvResult<()> {
+        if self.sender.transport.cluster_version().allows(Feature::LargeBacklogs) {
+            return Ok(());
+        }
+        let held = self.store.state.lock().summary().bytes;
+        if held + HintChange::bytes(changes) <= IN_MEMORY_BYTES_MAX {
+            return Ok(());
+        }
+        let what = format!("{} MB of provisional writes", IN_MEMORY_BYTES_MAX >> 20);
+        Err(KvError::HandOffFull { what, table: None })
+    }
+
+    /// A disk that stalls must not stall the tasks that share a worker with the caller.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&HintStore) -> KvResult<T> + Send + 'static,
+    ) -> KvResult<T> {
+        let store = self.store.clone();
+        let done = spawn_blocking(move || work(&store)).await;
+        done.map_err(|error| KvError::Internal(error.to_string()))?
+    }
+
+    /// Sends `node` pages of hints, the oldest first. Returns whether it has reached the goal.
+    async fn catch_up(&self, node: NodeId, address: &str, goal: Goal<'_>) -> bool {
         let turn = self.copying.lock().entry(node).or_default().clone();
         // A node that hangs must not make all wait one after the other.
         let turn = tokio::time::timeout(self.sender.tuning.call_timeout, turn.lock()).await;
         if turn.is_err() {
             return false;
         }
-        loop {
-            let missing = self.state.lock().missing(node, upto_ms.is_none());
-            let is_later = |hint: &Arc<Hint>| upto_ms.is_some_and(|upto| hint.written_ms > upto);
-            if missing.first().is_none_or(is_later) {
+        for _ in 0..AWAITED_PAGES_MAX {
+            let missing = self.store.state.lock().missing(node);
+            let (missing, until_ms) = match goal {
+                Goal::Until(until_ms) => (missing, until_ms),
+                Goal::Repair(dots) => (missing.within(dots), u64::MAX),
+            };
+            if missing.is_empty() {
                 return true;
             }
-            let dots: Vec<Dot> = missing.iter().map(|hint| hint.dot).collect();
-            let hints = missing.iter().map(|hint| (**hint).clone()).collect();
+            let page = match self.on_disk(move |store| store.read(&missing, |_| true)).await {
+                Ok(page) => page,
+                Err(error) => {
+                    tracing::warn!(%error, "failed to read provisional writes for another node");
+                    return false;
+                }
+            };
+            if page.hints.first().is_none_or(|hint| hint.written_ms > until_ms) {
+                return true;
+            }
+            let dots: Vec<Dot> = page.hints.iter().map(|hint| hint.dot).collect();
+            let hints = page.hints.into_iter().map(Arc::unwrap_or_clone).collect();
             if !self.exchange(node, address, &dots, &Message::Keep(hints)).await {
                 return false;
             }
-            if upto_ms.is_none() {
+            if matches!(goal, Goal::Repair(_)) {
                 self.repaired.fetch_add(dots.len() as u64, Ordering::Relaxed);
             }
         }
+        false
     }
 
     /// Learns what `node` answers of `dots`; false: nothing.
     async fn exchange(&self, node: NodeId, address: &str, dots: &[Dot], message: &Message) -> bool {
         let Some(Answer::Known(known)) = self.ask(address, message).await else { return false };
-        self.state.lock().learn(node, dots, &known);
+        self.store.state.lock().learn(node, dots, &known);
         true
     }
 
@@ -215,20 +243,17 @@ impl HandOffLog {
         decode(&answer.ok()?).ok()
     }
 
-    async fn keep_foreign(&self, hints: Vec<Hint>) -> KvResult<()> {
-        let new: Vec<Arc<Hint>> = {
-            let state = self.state.lock();
-            let new = hints.into_iter().filter(|hint| !state.has_had(&hint.dot));
-            new.map(Arc::new).collect()
-        };
-        if new.is_empty() {
+    async fn keep_foreign(&self, mut hints: Vec<Hint>) -> KvResult<()> {
+        {
+            let state = self.store.state.lock();
+            hints.retain(|hint| !state.has_had(hint.dot));
+        }
+        if hints.is_empty() {
             return Ok(());
         }
         self.sender.evaluator().refuse_more()?;
-        self.disk.save(new.clone()).await?;
-        self.state.lock().keep(new, false);
-        self.in_use.store(true, Ordering::Release);
-        Ok(())
+        let _turn = self.appending.lock().await;
+        self.on_disk(move |store| store.keep(hints)).await
     }
 
     /// A decommissioned node may be stopped at any moment, so no acknowledgement may rest on its disk.
@@ -255,11 +280,11 @@ impl HandOffLog {
     }
 
     fn is_waiting(&self, dot: Dot) -> bool {
-        self.state.lock().kept.get(&dot).is_some_and(|kept| kept.drained.is_none())
+        self.store.state.lock().is_waiting(dot)
     }
 
     fn note_drained(&self, drained: &[(Dot, Timestamp)]) {
-        let mut state = self.state.lock();
+        let mut state = self.store.state.lock();
         drained.iter().for_each(|(dot, at)| state.note_drained(*dot, *at));
     }
 
@@ -267,61 +292,56 @@ impl HandOffLog {
 
     /// Whether a snapshot may lack a provisional write to `key`.
     pub fn has(&self, key: &Key) -> bool {
-        self.in_use.load(Ordering::Acquire) && self.state.lock().keys.contains_key(key)
+        self.store.has(key)
     }
 
     /// The provisional writes that a snapshot at `at` lacks; `None`: none.
-    pub fn overlay_at(&self, at: Timestamp) -> Option<Arc<WriteBuffer>> {
-        let in_use = self.in_use.load(Ordering::Acquire);
-        let overlay = in_use.then(|| self.state.lock().overlay_at(at));
-        overlay.filter(|overlay| !overlay.is_empty())
+    pub fn overlay_at(&self, at: Timestamp) -> Option<Arc<dyn Overlay>> {
+        let overlay = self.store.overlay_at(at)?;
+        Some(Arc::new(overlay))
     }
 
-    /// As [`HeldHints::forgotten_in`].
+    /// Snapshots of `spans` from here on have all that was forgotten.
     pub fn forgotten_in(&self, spans: &[Span]) -> Timestamp {
-        self.state.lock().forgotten_in(spans)
+        self.store.state.lock().forgotten_in(spans)
     }
 
     // ---- upkeep ----
 
-    /// Forgets what is in its tables, as far as readers here see that.
-    async fn forget_settled(&self) -> KvResult<()> {
-        // A range that has lost its leader holds up what is in its own tables, and nothing else.
-        let mut seen: HashMap<TableId, Timestamp> = HashMap::new();
-        let mut is_seen =
-            |table, at| at <= *seen.entry(table).or_insert_with(|| self.sender.closed_in(table));
-        // Whoever has chosen a snapshot without it has looked here by the next time.
-        let settled: Vec<Dot> = {
-            let mut state = self.state.lock();
-            let mut in_tables = |kept: &Kept| {
-                kept.drained.is_some_and(|at| kept.hint.tables().all(|table| is_seen(table, at)))
-            };
-            let all = state.kept.iter_mut().filter(|(_, kept)| in_tables(kept));
-            let settled = all.filter_map(|(dot, kept)| {
-                std::mem::replace(&mut kept.settled, true).then_some(*dot)
-            });
-            settled.collect()
-        };
-        if settled.is_empty() {
-            return Ok(());
+    /// Forgets the hints that the last round found `served`, and returns those for the next. A statement that has chosen a
+    /// snapshot without them has taken its overlay in between.
+    async fn forget(&self, served: Served) -> KvResult<Served> {
+        if !served.dots.is_empty() {
+            let sender = self.sender.clone();
+            self.on_disk(move |store| {
+                // First: after a restart, no snapshot here may lack what is not laid on top any more.
+                sender.save_closed()?;
+                store.settle(&served)
+            })
+            .await?;
         }
-        // First: after a restart, no snapshot here may lack what is not laid on top any more.
-        let sender = self.sender.clone();
-        let saved = spawn_blocking(move || sender.save_closed()).await;
-        saved.map_err(|error| KvError::Internal(error.to_string()))??;
-        let forgotten = {
-            let mut state = self.state.lock();
-            state.forget(&settled);
-            state.forgotten.clone()
-        };
-        self.disk.forget(&settled, &forgotten).await?;
-        let state = self.state.lock();
-        self.in_use.store(!state.kept.is_empty(), Ordering::Release);
-        Ok(())
+        while self.on_disk(HintStore::delete_page).await? {}
+        self.on_disk(HintStore::compact_if_due).await?;
+        let mut served = Served::default();
+        loop {
+            let sender = self.sender.clone();
+            let (found, has_more) = self
+                .on_disk(move |store| {
+                    let has_more =
+                        store.find_served(&mut served, |table| sender.closed_in(table))?;
+                    Ok((served, has_more))
+                })
+                .await?;
+            if !has_more {
+                return Ok(found);
+            }
+            served = found;
+        }
     }
 
     /// Tells the others what waits here, learns what became of it, and gives them what they lack.
     async fn compare(&self) {
+        self.store.state.lock().begin_round();
         let others = self.sender.liveness.reachable();
         // Side by side: one that does not answer must not hold up the others.
         let compared = others.iter().map(|(node, address)| self.compare_with(*node, address));
@@ -329,57 +349,77 @@ impl HandOffLog {
     }
 
     async fn compare_with(&self, node: NodeId, address: &str) {
-        let dots = self.state.lock().doubtful(node);
-        if dots.is_empty() {
-            return;
-        }
-        let question = Message::Compare(dots.clone());
-        if self.exchange(node, address, &dots, &question).await {
-            self.catch_up(node, address, None).await;
+        let (began, mut asked) = (Instant::now(), Vec::new());
+        while began.elapsed() < COMPARE_ROUND_MAX {
+            let dots = self.store.state.lock().doubtful(node);
+            if dots.is_empty() || dots == asked {
+                return;
+            }
+            let page: DotSet = dots.iter().copied().collect();
+            let question = Message::Compare(dots.clone());
+            if !self.exchange(node, address, &dots, &question).await
+                || !self.catch_up(node, address, Goal::Repair(&page)).await
+                || dots.len() < COMPARED_DOTS_MAX
+            {
+                return;
+            }
+            asked = dots;
         }
     }
 }
 
-async fn keep_up(log: Weak<HandOffLog>) {
-    loop {
-        tokio::time::sleep(COMPARE_INTERVAL).await;
-        let Some(log) = log.upgrade() else { return };
-        if !log.in_use.load(Ordering::Acquire) {
-            continue;
+/// Side by side, because either may take long with a large backlog.
+async fn keep_up(weak: Weak<HandOffLog>) {
+    let comparing = async {
+        while let Some(log) = next_round(&weak).await {
+            log.compare().await;
         }
-        log.compare().await;
-        if let Err(error) = log.forget_settled().await {
-            tracing::error!(%error, "failed to delete merged provisional writes from the disk");
+    };
+    let forgetting = async {
+        let mut served = Served::default();
+        while let Some(log) = next_round(&weak).await {
+            served = log.forget(served).await.unwrap_or_else(|error| {
+                tracing::error!(%error, "failed to delete merged provisional writes from the disk");
+                Served::default()
+            });
+        }
+    };
+    futures::future::join(comparing, forgetting).await;
+}
+
+/// Pauses, and then waits until the log has hints. `None` once it is dropped.
+async fn next_round(weak: &Weak<HandOffLog>) -> Option<Arc<HandOffLog>> {
+    loop {
+        tokio::time::sleep(UPKEEP_INTERVAL).await;
+        let log = weak.upgrade()?;
+        if log.store.is_in_use() {
+            return Some(log);
         }
     }
 }
 
 #[async_trait]
 impl HandOff for HandOffLog {
-    fn due(&self) -> Vec<Arc<Hint>> {
-        let own = self.sender.node();
-        let silent = |node: NodeId, since: Instant| {
-            let heard = self.sender.liveness.heard().get(&node).map_or(since, |heard| heard.at);
-            heard.max(since).elapsed() > GRACE
-        };
-        let state = self.state.lock();
-        let is_own = |kept: &&Kept| kept.hint.dot.node == own || kept.is_disowned;
-        // Own ones may have to come after others', who would have to wait for ours in their turn.
-        let last_ms = state.waiting().filter(is_own).map(|kept| kept.hint.written_ms).max();
-        let due = state.waiting().filter(|kept| {
-            Some(kept.hint.written_ms) <= last_ms || silent(kept.hint.dot.node, kept.since)
-        });
-        let mut due: Vec<Arc<Hint>> = due.map(|kept| kept.hint.clone()).collect();
-        due.sort_by_key(|hint| (hint.written_ms, hint.dot));
-        due
+    async fn due(&self, skipped: &DotSet) -> KvResult<HintPage> {
+        let heard = |node: NodeId| self.sender.liveness.heard().get(&node).map(|heard| heard.at);
+        let due = self.store.state.lock().due(self.sender.node(), heard);
+        let wanted = due.candidates.without(skipped);
+        if wanted.is_empty() {
+            return Ok(HintPage::default());
+        }
+        self.on_disk(move |store| store.read(&wanted, |hint| due.admits(hint))).await
+    }
+
+    fn waiting(&self) -> DotSet {
+        self.store.state.lock().waiting()
+    }
+
+    fn pending(&self, skipped: &DotSet) -> KvResult<HintPage> {
+        self.store.read(&self.waiting().without(skipped), |_| true)
     }
 
     fn latest(&self) -> Vec<Dot> {
-        self.state.lock().latest()
-    }
-
-    fn pending(&self) -> Vec<Arc<Hint>> {
-        self.state.lock().waiting().map(|kept| kept.hint.clone()).collect()
+        self.store.state.lock().unsettled().last_of_each()
     }
 
     fn repaired(&self) -> u64 {
@@ -409,13 +449,13 @@ impl Handler for HandOffService {
             Message::Keep(hints) => {
                 let dots: Vec<Dot> = hints.iter().map(|hint| hint.dot).collect();
                 log.keep_foreign(hints).await.map_err(|error| error.to_string())?;
-                Answer::Known(log.state.lock().known(&dots))
+                Answer::Known(log.store.state.lock().known(&dots))
             }
             Message::Drained(drained) => {
                 log.note_drained(&drained);
                 Answer::Done
             }
-            Message::Compare(dots) => Answer::Known(log.state.lock().known(&dots)),
+            Message::Compare(dots) => Answer::Known(log.store.state.lock().known(&dots)),
         };
         Ok(encode(&answer))
     }

@@ -18,8 +18,8 @@ use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
-    ConsistencyLevel, Key, KvError, KvResult, NodeId, PointRead, RangeId, ReadWish, Span,
-    Timestamp, WriteBuffer,
+    ConsistencyLevel, Key, KvError, KvResult, NodeId, Overlay, PointRead, RangeId, ReadWish, Span,
+    Timestamp,
 };
 use futures::future::Either;
 use futures::stream::{self, StreamExt};
@@ -351,7 +351,7 @@ impl FollowerReads {
     }
 
     /// Provisional writes are part of what eventual readers see.
-    pub(crate) fn hints(&self, wish: &ReadWish, at: Timestamp) -> Option<Arc<WriteBuffer>> {
+    pub(crate) fn hints(&self, wish: &ReadWish, at: Timestamp) -> Option<Arc<dyn Overlay>> {
         self.hand_off.get().filter(|_| wish.level == ConsistencyLevel::Eventual)?.overlay_at(at)
     }
 

@@ -12,8 +12,8 @@ use crate::txn::recent::Recent;
 use core_domain::hash::HashMap;
 use core_domain::token::Dot;
 use core_domain::{
-    ConsistencyLevel, Guarantee, IsolationLevel, Key, KvResult, RangeId, ReadSet, ReadSpan,
-    ReadWish, SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
+    ConsistencyLevel, Guarantee, IsolationLevel, Key, KvResult, Overlay, RangeId, ReadSet,
+    ReadSpan, ReadWish, SavepointId, Seen, Timestamp, TxnOptions, WriteBuffer,
 };
 use placement::Epoch;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ pub(crate) struct TxnState {
     /// The statement's snapshot may be read at any replica.
     pub near: Option<ReadWish>,
     /// Provisional writes that this statement sees on top of its snapshot.
-    pub hints: Option<Arc<WriteBuffer>>,
+    pub hints: Option<Arc<dyn Overlay>>,
     /// What a provisional writer found under the keys that it would have locked.
     pub looked: HashMap<Key, Seen>,
     /// The latest hints that its node knew when its statements began.

@@ -12,8 +12,8 @@ use crate::txn::transaction::Transaction;
 use core_domain::time::cluster_micros;
 use core_domain::version::Feature;
 use core_domain::{
-    ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, ReadAt,
-    ReadWish, Span, StatementState, Timestamp, TxnId, WriteBuffer, out_of_line,
+    ConsistencyLevel, Guarantee, IsolationLevel, KvError, KvResult, KvTransaction, Overlay, ReadAt,
+    ReadWish, Span, StatementState, Timestamp, TxnId, out_of_line,
 };
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -118,7 +118,7 @@ impl Transaction {
     }
 
     /// The provisional writes that lie over a snapshot. Who may write provisionally on that ground has known them.
-    fn hints_over(&self, wish: &ReadWish, snapshot: Timestamp) -> Option<Arc<WriteBuffer>> {
+    fn hints_over(&self, wish: &ReadWish, snapshot: Timestamp) -> Option<Arc<dyn Overlay>> {
         let may_write =
             self.is_provisional() || self.options.isolation == IsolationLevel::RepeatableRead;
         if may_write && wish.level == ConsistencyLevel::Eventual {

@@ -6,7 +6,7 @@ use super::{deferred_locks, large, reads};
 use crate::txn::state::tracks_reads;
 use crate::txn::transaction::Transaction;
 use core_domain::{
-    Key, KvResult, Pushdown, ReadAt, ScanOptions, Span, SpansPage, Timestamp, Value, WriteBuffer,
+    Key, KvResult, Overlay, Pushdown, ReadAt, ScanOptions, Span, SpansPage, Timestamp, Value,
 };
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,7 +23,9 @@ pub(super) async fn read_key(
     }
     large::check_earlier(transaction, at, || [Span::point(key.clone())])?;
     let timestamp = transaction.timestamp(at).await?;
-    if let Some(hinted) = hints(transaction, at).and_then(|hints| hints.get(key).cloned()) {
+    if let Some(hints) = hints(transaction, at)
+        && let Some(hinted) = hints.get(key)?
+    {
         return Ok(hinted);
     }
     let value = match transaction.read_at_once(key, timestamp) {
@@ -64,8 +66,8 @@ pub(super) async fn read_keys(
         };
         if let Some(hints) = hints(transaction, at) {
             for (key, value) in foreign.iter().zip(&mut values) {
-                if let Some(hinted) = hints.get(key) {
-                    value.clone_from(hinted);
+                if let Some(hinted) = hints.get(key)? {
+                    *value = hinted;
                 }
             }
         }
@@ -111,7 +113,7 @@ pub(super) async fn read_spans(
         None => Box::pin(reads::read_page(transaction, spans, &options, pushdown, at)).await?,
     };
     if let Some(hints) = hints(transaction, options.read_at) {
-        page = hints.merge_spans(spans, &options, page, u64::MAX);
+        page = hints.lay_over(spans, &options, page)?;
     }
     let mark = options.read_at.own_until();
     let page = transaction.state.lock().buffer.merge_spans(spans, &options, page, mark);
@@ -145,6 +147,6 @@ pub(super) fn note_reads<I: IntoIterator<Item = Span>>(
     }
 }
 
-fn hints(transaction: &Transaction, at: ReadAt) -> Option<Arc<WriteBuffer>> {
+fn hints(transaction: &Transaction, at: ReadAt) -> Option<Arc<dyn Overlay>> {
     if matches!(at, ReadAt::Sample(_)) { None } else { transaction.state.lock().hints.clone() }
 }

@@ -83,9 +83,9 @@ fn what_a_minority_wrote_is_merged_with_what_the_majority_wrote() {
     assert_eq!(nodes[2].metric(conflicts), 3.0);
 }
 
-/// Beside a dead majority nothing is merged, and so much waits that no more is taken. The soak also drains it all.
+/// Beside a dead majority nothing is merged, and a large backlog outlives a crash. The soak also drains it all.
 #[test]
-fn a_table_takes_only_so_many_provisional_writes() {
+fn a_large_backlog_of_provisional_writes_outlives_a_restart() {
     let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
     let server = nodes[2].server();
@@ -107,9 +107,12 @@ fn a_table_takes_only_so_many_provisional_writes() {
     for part in 0..10 {
         insert("full", part * 10_000 + 1, (part + 1) * 10_000).unwrap();
     }
-    let refused = insert("full", 0, 0).unwrap_err();
-    assert!(refused.contains("53400") && refused.contains("\"full\""), "{refused}");
-    insert("other", 0, 0).expect("the other table has room");
+    nodes[2].kill9();
+    nodes[2].start();
+    let last = "SET consistency = 'eventual'\nSELECT count(*) FROM \"full\" WHERE id > 95000";
+    until("the node shows its backlog again", &server, last, |count| count == "5000");
+    insert("full", 0, 0).unwrap();
+    insert("other", 0, 0).unwrap();
     if !crate::soak() {
         return;
     }
@@ -127,8 +130,6 @@ fn a_table_takes_only_so_many_provisional_writes() {
         assert!(left < before, "draining stands still at {left}");
     }
     until("everything is drained", &server, pending, |count| count == "0");
-    insert("full", 0, 0).expect("there is room again");
-    until("it is drained, too", &server, pending, |count| count == "0");
     assert_eq!(ask(&server, "SELECT count(*) FROM \"full\"").0.unwrap(), "100001");
 }
 

@@ -53,7 +53,15 @@ impl Facts {
             _ => Vec::new(),
         };
         let provisional_writes = match table.name {
-            "provisional_writes" => self.server.provisional_writes(usize::MAX),
+            "provisional_writes" => {
+                let list = self.server.provisional_view().await?;
+                if list.is_cut {
+                    self.core.warn_once(
+                        "only the oldest provisional writes are shown: more are waiting",
+                    );
+                }
+                list.rows
+            }
             _ => Vec::new(),
         };
         let ranges = match table.name {

@@ -27,6 +27,7 @@
 //! placement.rs          the placement rules, for the layer that obeys them
 //! copies.rs             announces the copies of rewritten tables, so that those rules cover them
 //! plan_cache.rs         prepared statements by their text
+//! provisional.rs        lists the provisional writes that wait
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
 //! services.rs           the traits through which services register
@@ -66,6 +67,7 @@ pub mod open_transactions;
 pub mod peers;
 mod placement;
 pub(crate) mod plan_cache;
+mod provisional;
 mod registry;
 mod repair;
 pub mod services;
@@ -122,7 +124,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use system_tables::{NodeInfo, ProvisionalInfo, RangeCheckInfo, RangeInfo};
+use system_tables::{NodeInfo, RangeCheckInfo, RangeInfo};
 use temporary::TemporaryStorage;
 use throttle::Throttle;
 use tokio::sync::watch;
@@ -533,24 +535,8 @@ impl Server {
     /// Provisional transactions that this node knows and that are not in their tables yet, and the
     /// conflicts that it has put on record since its start, by strategy.
     pub fn provisional_counts(&self) -> (usize, BTreeMap<String, u64>) {
-        let waiting = self.kv.hand_off().map_or(0, |log| log.pending().len());
+        let waiting = self.kv.hand_off().map_or(0, |log| log.waiting().len() as usize);
         (waiting, self.conflicts.lock().clone())
-    }
-
-    /// The first `limit` changed rows of those transactions.
-    pub fn provisional_writes(&self, limit: usize) -> Vec<ProvisionalInfo> {
-        let hints = self.kv.hand_off().map(|log| log.pending()).unwrap_or_default();
-        let infos = hints.iter().flat_map(|hint| {
-            let rows = hint.changes.iter().filter(|change| is_row(&change.key));
-            rows.map(|change| ProvisionalInfo {
-                id: hint.dot.to_string(),
-                node: hint.dot.node.0,
-                key: change.key.clone(),
-                deletes: change.value.is_none(),
-                written: hint.written_ms as i64 * 1000,
-            })
-        });
-        infos.take(limit).collect()
     }
 
     /// Copies of provisional transactions that other nodes turned out to lack, and were given by this one.

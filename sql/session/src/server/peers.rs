@@ -278,7 +278,9 @@ impl Server {
                 encode(&true)
             }
             Question::Sample(key) => encode(&self.monitor.samples.get(&key)),
-            Question::Provisional(limit) => encode(&self.provisional_writes(limit)),
+            Question::Provisional(limit) => {
+                encode(&self.provisional_writes(limit).map_err(|error| error.to_string())?)
+            }
         })
     }
 
