@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import ageing
 import applications
+import backlog
 import backup
 import bulk
 import calls
@@ -102,6 +103,7 @@ STANDARD: dict[str, Part] = {
 ONLY_IF_NAMED: dict[str, Part] = {
     "everyday": on_new_servers(everyday.run),
     "ageing": ageing.run,
+    "backlog": backlog.run,
     "events": on_new_servers(events.run),
     "tpch_cluster": tpch_cluster.run,
     "tpch_large": tpch_large.run,
