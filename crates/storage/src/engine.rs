@@ -328,7 +328,8 @@ pub trait Engine: EngineReader + 'static {
 
     /// Deletes everything but the local family, without reading it, and puts the records of `keep`. All rows must have been
     /// deleted before, which empties the caches. It fails, and changes nothing, while a snapshot is held.
-    /// Local records under [`DERIVED_PREFIX`] are deleted too, and so are those from a damaged block on, unless they have a fixed name.
+    /// Local records under [`DERIVED_PREFIX`] are deleted too. So are those from a damaged block on that have the same first byte,
+    /// unless they have a fixed name.
     fn replace(&self, _keep: &WriteBatch) -> StorageResult<()> {
         Err(StorageError::Io("this engine has no files to replace".into()))
     }

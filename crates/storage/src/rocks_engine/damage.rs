@@ -236,7 +236,7 @@ impl RocksEngine {
             std::thread::sleep(Duration::from_millis(1));
         };
         let (pages, mut records) = match &*slot {
-            Some(db) => self.save_local_records(db)?,
+            Some(db) => self.save_local_records(db).inspect_err(|_| remove_pages(&self.dir))?,
             None => (0, WriteBatch::new()),
         };
         self.named
@@ -260,27 +260,40 @@ impl RocksEngine {
     }
 
     /// Writes the readable local records to page files. Returns the number of files, and the records that did not fill one.
+    ///
+    /// A cursor cannot pass a damaged block. So each first byte of a key has its own, and the records of other owners survive.
     fn save_local_records(&self, db: &Db) -> StorageResult<(u32, WriteBatch)> {
-        let family = handle(db, Cf::Local);
-        let mut options = rocksdb::ReadOptions::default();
-        options.set_iterate_upper_bound([DERIVED_PREFIX]);
-        let below = db.iterator_cf_opt(family, options, IteratorMode::Start);
-        let after_derived = [DERIVED_PREFIX + 1];
-        let above = db.iterator_cf(family, IteratorMode::From(&after_derived, Direction::Forward));
-        let (mut pages, mut records) = (0, WriteBatch::new());
-        for (key, value) in below.map_while(Result::ok).chain(above.map_while(Result::ok)) {
-            records.put(Cf::Local, key, value);
-            if records.bytes() < PAGE_BYTES {
-                continue;
+        let (mut pages, mut records, mut damage) = (0, WriteBatch::new(), None);
+        for first in (0..=u8::MAX).filter(|first| *first != DERIVED_PREFIX) {
+            let (start, mut options) = ([first], rocksdb::ReadOptions::default());
+            if let Some(next) = first.checked_add(1) {
+                options.set_iterate_upper_bound([next]);
             }
-            // Waiting for room would stop every reader, because the caller holds the database's lock.
-            if !self.opener.gate.has_room(Claim::Deletion, records.bytes() as u64) {
-                remove_pages(&self.dir);
-                return Err(StorageError::DiskFull("no room to copy the local records".into()));
+            let mode = IteratorMode::From(&start, Direction::Forward);
+            for entry in db.iterator_cf_opt(handle(db, Cf::Local), options, mode) {
+                match entry {
+                    Ok((key, value)) => records.put(Cf::Local, key, value),
+                    Err(error) if is_damage(error.as_ref()) => {
+                        damage = Some(error);
+                        break;
+                    }
+                    // A later attempt may read these records.
+                    Err(error) => return Err(classify(error)),
+                }
+                if records.bytes() < PAGE_BYTES {
+                    continue;
+                }
+                // Waiting for room would stop every reader, because the caller holds the database's lock.
+                if !self.opener.gate.has_room(Claim::Deletion, records.bytes() as u64) {
+                    return Err(StorageError::DiskFull("no room to copy the local records".into()));
+                }
+                let page = std::mem::take(&mut records);
+                write_reset_file(&self.dir, &page_name(pages), 0, &page, &self.opener.keyring());
+                pages += 1;
             }
-            let page = std::mem::take(&mut records);
-            write_reset_file(&self.dir, &page_name(pages), 0, &page, &self.opener.keyring());
-            pages += 1;
+        }
+        if let Some(error) = damage {
+            tracing::error!(%error, "dropping damaged local records: provisional writes may be among them");
         }
         Ok((pages, records))
     }
@@ -489,6 +502,25 @@ mod tests {
         assert!(!has(&[DERIVED_PREFIX, 1]) && has(&[DERIVED_PREFIX + 1, 1]));
         assert_eq!(engine.replacements(), 1);
         assert!(!dir.path().join(page_name(0)).exists());
+    }
+
+    #[test]
+    fn a_damaged_local_block_spares_the_records_of_other_owners() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap();
+        let mut batch = WriteBatch::new();
+        // Many blocks, so that the damaged one has no key with another first byte.
+        for number in 0..200u8 {
+            batch.put(Cf::Local, vec![b'a', 0, number], vec![number; 1000]);
+        }
+        batch.put(Cf::Local, vec![b'h', 0], "kept");
+        engine.write(batch, true).unwrap();
+        engine.flush().unwrap();
+        damage_first_block(&engine, Cf::Local);
+
+        engine.replace(&WriteBatch::new()).unwrap();
+        assert_eq!(engine.get(Cf::Local, b"a\0\0").unwrap(), None);
+        assert_eq!(engine.get(Cf::Local, b"h\0").unwrap().unwrap(), "kept");
     }
 
     #[test]
