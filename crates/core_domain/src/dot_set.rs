@@ -38,6 +38,12 @@ impl DotSet {
         self.insert_run(Dot::new(origin, 1), u64::MAX);
     }
 
+    pub fn extend_with(&mut self, other: &Self) {
+        for (first, last) in &other.0 {
+            self.insert_run(*first, *last);
+        }
+    }
+
     pub fn remove(&mut self, dot: Dot) {
         self.remove_run(dot, dot.counter);
     }

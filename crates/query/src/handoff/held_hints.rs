@@ -54,8 +54,11 @@ pub(super) struct HeldHints {
     summary: HintSummary,
     /// How often the database had been replaced when the overlay was last known to be complete.
     pub replacements: u64,
-    /// Of this node's present incarnation.
-    pub last_counter: u64,
+    /// The last hint that this process has written.
+    pub last_own: Option<Dot>,
+    /// The waiting hints that were lost with a damaged database, and the number of those that were not reported yet.
+    pub lost: DotSet,
+    pub unreported_losses: u64,
     /// Of the latest hint.
     pub clock_ms: u64,
     /// What was forgotten is in its tables since then: snapshots of these must not be older.

@@ -308,6 +308,16 @@ impl HandOffLog {
 
     // ---- upkeep ----
 
+    fn report_losses(&self) {
+        let count = std::mem::take(&mut self.store.state.lock().unreported_losses);
+        if count > 0 {
+            let what = format!(
+                "lost provisional transactions with a damaged file, which are merged only if another node has a copy: {count}"
+            );
+            self.sender.store.report_repair(None, what);
+        }
+    }
+
     /// Forgets the hints that the last round found `served`, and returns those for the next. A statement that has chosen a
     /// snapshot without them has taken its overlay in between.
     async fn forget(&self, served: Served) -> KvResult<Served> {
@@ -392,6 +402,7 @@ async fn next_round(weak: &Weak<HandOffLog>) -> Option<Arc<HandOffLog>> {
     loop {
         tokio::time::sleep(UPKEEP_INTERVAL).await;
         let log = weak.upgrade()?;
+        log.report_losses();
         if log.store.is_in_use() {
             return Some(log);
         }

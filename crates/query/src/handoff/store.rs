@@ -30,6 +30,8 @@ const PAGE_CHANGES_MAX: usize = 8192;
 const PAGE_BYTES_MAX: u64 = 1 << 20;
 /// Fewer tombstones than this are left to the engine's own compactions.
 const COMPACTED_CHANGES_MIN: usize = 100_000;
+/// Added to the incarnation of a node that has lost its latest hint. Incarnations follow the clock's seconds, so no start reaches it.
+pub(super) const LOSS_INCARNATION_STEP: u64 = 1 << 40;
 
 /// Drained hints whose commits the replicas on this node serve.
 #[derive(Default)]
@@ -138,7 +140,8 @@ impl HintStore {
     /// Stores `changes` as this node's next hint. Returns its dot and the time that it bears.
     ///
     /// # Errors
-    /// `Conflict`: another hint has changed one of the keys since the writer read it. Of the disk.
+    /// `Conflict`: another hint has changed one of the keys since the writer read it. `Behind`: a damaged database was replaced
+    /// under the writer. Of the disk.
     pub fn append(
         &self,
         changes: Vec<HintChange>,
@@ -147,21 +150,24 @@ impl HintStore {
     ) -> KvResult<(Dot, u64)> {
         let _turn = self.take_turn()?;
         self.check(&changes)?;
-        let (counter, written_ms) = {
+        let (dot, written_ms) = {
             let state = self.state.lock();
-            let last = Dot::new(self.origin, state.last_counter);
-            // No node would ever drain a hint behind the gap.
-            if last.counter > 0 && !state.has_had(last) {
-                return Err(KvError::Corruption(format!(
-                    "provisional write {last} was lost with a damaged file: restart this node"
-                )));
+            // A hint behind a lost one would never be drained, and neither would any later one.
+            if after.iter().any(|dot| state.lost.contains(*dot) && !state.has_had(*dot)) {
+                let text = "the transaction has seen provisional writes that were lost with a damaged file";
+                return Err(KvError::Behind(text.to_owned()));
             }
-            let is_reused = is_planted(PlantedBug::DotsAreReused);
-            (if is_reused { 1 } else { last.counter + 1 }, now_ms.max(state.clock_ms + 1))
+            let dot = match state.last_own {
+                Some(last) if is_planted(PlantedBug::DotsAreReused) => last,
+                Some(last) if state.has_had(last) => Dot { counter: last.counter + 1, ..last },
+                // Another node may have a copy, so its counter cannot be used again either.
+                Some(lost) => Dot::new((lost.node, lost.incarnation + LOSS_INCARNATION_STEP), 1),
+                None => Dot::new(self.origin, 1),
+            };
+            (dot, now_ms.max(state.clock_ms + 1))
         };
-        let dot = Dot::new(self.origin, counter);
         self.add(vec![Hint { dot, written_ms, after, changes }])?;
-        self.state.lock().last_counter = counter;
+        self.state.lock().last_own = Some(dot);
         Ok((dot, written_ms))
     }
 
@@ -300,10 +306,10 @@ impl HintStore {
 
     /// Skips the hints that this node has had. The caller has the turn.
     fn add(&self, mut hints: Vec<Hint>) -> KvResult<()> {
-        let (mut summary, mut readers) = {
+        let (mut summary, mut readers, replacements) = {
             let state = self.state.lock();
             hints.retain(|hint| !state.has_had(hint.dot));
-            (state.summary().clone(), state.readers())
+            (state.summary().clone(), state.readers(), state.replacements)
         };
         if hints.is_empty() {
             return Ok(());
@@ -321,8 +327,23 @@ impl HintStore {
         }
         batch.set_summary(&summary);
         self.disk.write(batch, true)?;
+        if self.disk.replacements() != replacements {
+            return self.take_back(&hints);
+        }
         self.publish(&mut self.state.lock(), summary);
         Ok(())
+    }
+
+    /// Deletes `hints`, which have waited for a replacement of the database and may follow lost ones. No reader has seen them.
+    fn take_back(&self, hints: &[Hint]) -> KvResult<()> {
+        let mut batch = HintBatch::default();
+        for hint in hints {
+            batch.delete_hint(hint.dot);
+        }
+        // The next start must not trust the derived records either.
+        batch.set_summary(&HintSummary::default());
+        self.disk.write(batch, true)?;
+        Err(KvError::Behind("this node has just replaced its damaged database".to_owned()))
     }
 
     fn lay(&self, hints: &[Hint], readers: &[Arc<DotSet>], batch: &mut HintBatch) -> KvResult<()> {
@@ -355,6 +376,13 @@ impl HintStore {
                 summary.add(hint);
             }
         }
+        // The times at which settled hints were drained are gone, so a snapshot could not tell that it has them.
+        let before = self.state.lock().summary().origins.clone();
+        for (origin, known) in before {
+            if let Some(stored) = summary.origins.get_mut(&origin) {
+                (stored.settled, stored.settled_at) = (known.settled, known.settled_at);
+            }
+        }
         if !summary.held.is_empty() {
             let mut batch = HintBatch::default();
             batch.set_summary(&summary);
@@ -363,6 +391,9 @@ impl HintStore {
             tracing::info!(count = summary.held.len(), "indexed the stored provisional writes");
         }
         let mut state = self.state.lock();
+        let lost = state.waiting().without(&summary.held);
+        state.unreported_losses += lost.len();
+        state.lost.extend_with(&lost);
         state.replacements = replacements;
         self.publish(&mut state, summary);
         Ok(())

@@ -2,7 +2,7 @@
 
 use super::held_hints::COMPARED_DOTS_MAX;
 use super::overlay::{DiskOverlay, EXAMINED_KEYS_MAX};
-use super::store::{HintStore, PAGE_HINTS_MAX, Served};
+use super::store::{HintStore, LOSS_INCARNATION_STEP, PAGE_HINTS_MAX, Served};
 use core_domain::token::Dot;
 use core_domain::{
     DotSet, Hint, HintChange, Key, KvError, NodeId, Origin, Overlay, PageBuilder, ScanOptions,
@@ -214,6 +214,29 @@ fn the_overlay_is_built_again_after_the_database_was_replaced() {
     assert!(matches!(reader.get(&key(1)), Err(KvError::Behind(_))));
     store.delete_page().unwrap();
     assert_eq!(row_at(&store, 5), Some(value(3)));
+}
+
+#[test]
+fn lost_hints_are_counted_and_hold_up_no_later_write() {
+    use storage::{Engine, RocksEngine, RocksOptions, WriteBatch};
+    let dir = tempfile::tempdir().unwrap();
+    let engine = Arc::new(RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap());
+    let disk = HintDisk(engine.clone());
+    let store = HintStore::open(disk.clone(), HERE).unwrap();
+    let append = |after: Vec<Dot>| store.append(vec![change(1, Some(1))], after, 0);
+    let [kept, lost] = [append(Vec::new()).unwrap().0, append(Vec::new()).unwrap().0];
+    let mut batch = HintBatch::default();
+    batch.delete_hint(lost);
+    disk.write(batch, true).unwrap();
+    engine.replace(&WriteBatch::new()).unwrap();
+
+    assert!(matches!(append(vec![lost]), Err(KvError::Behind(_))));
+    assert_eq!(store.state.lock().unreported_losses, 1);
+    let renewed = (HERE.0, HERE.1 + LOSS_INCARNATION_STEP);
+    for counter in 1..=2 {
+        assert_eq!(append(vec![kept]).unwrap().0, Dot::new(renewed, counter));
+    }
+    assert_eq!(waiting(&store).len(), 3);
 }
 
 #[test]

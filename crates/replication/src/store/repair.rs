@@ -83,7 +83,8 @@ impl Store {
         std::mem::take(&mut self.repairs.reports.lock())
     }
 
-    pub(crate) fn report_repair(&self, range: Option<RangeId>, what: String) {
+    /// Logs `what` as an error, and keeps it for the cluster's events.
+    pub fn report_repair(&self, range: Option<RangeId>, what: String) {
         tracing::error!(range = range.map(|range| range.0), "{what}");
         self.repairs.reports.lock().push((range, what));
     }
