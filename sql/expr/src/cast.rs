@@ -383,6 +383,7 @@ fn convert(value: Datum, from: &SqlType, target: &ColumnType, ctx: &EvalContext<
         return convert_record(record, to, ctx);
     }
     match to {
+        SqlType::Aclitem if let Datum::Text(text) = &value => aclitem::from_text(text, ctx),
         SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => to_integer(&value, from, to, ctx),
         SqlType::Float4 | SqlType::Float8 | SqlType::Numeric => to_real(&value, from, to, ctx),
         SqlType::Text

@@ -3,7 +3,7 @@
 use crate::args::{array, mismatch, oid, text, texts};
 use datum::aclitem::Item;
 use datum::blanks::TrimBlanks;
-use datum::keywords::{quote_identifier, quote_in_acl};
+use datum::keywords::quote_in_acl;
 use datum::{Datum, SqlType};
 use expr::cast::aclitem::role_oid;
 use expr::registry::Registry;
@@ -245,15 +245,10 @@ fn default_acl(args: &[Datum], call: &Invocation<'_>) -> EvalResult {
 
 /// A row for each letter of each `grantee=letters/grantor`; `*` after a letter is the grant option.
 fn explode_acl(args: &[Datum], call: &Invocation<'_>) -> expr::Result<Vec<Vec<Datum>>> {
-    let role = |name: &str| match name {
-        "" => Ok(Datum::Oid(0)),
-        name => call
-            .ctx
-            .facts
-            .object_names()
-            .role_oid(&if name.starts_with('"') { name.into() } else { quote_identifier(name) })
-            .map(Datum::Oid)
-            .ok_or_else(|| SqlError::new("42704", format!("role \"{name}\" does not exist"))),
+    let role = |name: &str| {
+        let quoted = name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+        let name = quoted.map_or_else(|| name.to_owned(), |inner| inner.replace("\"\"", "\""));
+        role_oid(&name, call.ctx).map(Datum::Oid)
     };
     let mut rows = Vec::new();
     for item in array(args, 0)?.items.iter().filter_map(Datum::as_str) {
