@@ -65,6 +65,7 @@ pub mod placement_rules;
 pub mod privileges;
 pub mod publishing;
 pub mod rows;
+pub mod sequence_reserves;
 pub mod shadowing;
 pub mod snapshot;
 pub mod sql_text;

@@ -4,7 +4,7 @@ use crate::conflict::{MERGE, RESOLUTION};
 use crate::descriptor::expiry;
 use crate::descriptor::table_options::boolean;
 use crate::temporary::is_temporary;
-use crate::{Resolution, Result, TableDescriptor, placement};
+use crate::{Resolution, Result, TableDescriptor, placement, sequence_reserves};
 use sql_error::SqlError;
 
 /// False turns off the table's automatic analysis.
@@ -45,6 +45,7 @@ const POSTGRESQLS: [&str; 23] = [
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ValueKind {
     Boolean,
+    Count,
     Placement,
     Strategy,
     /// It has a field of its own in [`TableOptions`].
@@ -54,6 +55,7 @@ enum ValueKind {
 fn value_kind(name: &str) -> Option<ValueKind> {
     match name {
         AUTOVACUUM | READ_MOSTLY | expiry::PAUSE => Some(ValueKind::Boolean),
+        sequence_reserves::OPTION => Some(ValueKind::Count),
         expiry::EXPRESSION => Some(ValueKind::Expression),
         _ if name == RESOLUTION || name.starts_with(MERGE) => Some(ValueKind::Strategy),
         _ => placement::is_placement(name).then_some(ValueKind::Placement),
@@ -74,7 +76,7 @@ pub fn has_effect(name: &str) -> bool {
 /// Checks the value of an option as a statement gives it. Stored options may predate this check.
 ///
 /// # Errors
-/// 22023 for a boolean option with another value, or a malformed part of a placement rule.
+/// 22023 for a boolean option with another value, an invalid count, or a malformed part of a placement rule.
 fn check_option_value(name: &str, value: &str) -> Result<()> {
     if name.starts_with("ttl_") && !expiry::is_option(name) {
         return Err(SqlError::unsupported(format_args!("the option {name}")));
@@ -82,6 +84,9 @@ fn check_option_value(name: &str, value: &str) -> Result<()> {
     if value_kind(name) == Some(ValueKind::Boolean) && boolean(value).is_none() {
         let message = format!("invalid value for boolean option \"{name}\": {value}");
         return Err(SqlError::new("22023", message));
+    }
+    if value_kind(name) == Some(ValueKind::Count) {
+        sequence_reserves::check(value)?;
     }
     placement::check(name, value)
 }

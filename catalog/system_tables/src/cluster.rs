@@ -40,6 +40,7 @@ pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "events" => events,
         "jobs" => operations::jobs,
         "recoverable" => operations::recoverable,
+        "sequence_reserves" => operations::sequence_reserves,
         "check_ranges" => operations::check_ranges,
         "encryption_keys" => operations::encryption_keys,
         "versions" => operations::versions,

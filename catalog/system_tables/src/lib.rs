@@ -85,7 +85,9 @@ pub use context::activity::{
     ChangeKind, ChangePhase, ChangeProgress, DatabaseUsage, FunctionUsage, PreparedTransactionInfo,
     RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
 };
-pub use context::operations::{JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, VersionInfo};
+pub use context::operations::{
+    JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo, VersionInfo,
+};
 pub use context::sought::Sought;
 pub use context::{
     CastInfo, ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, OperatorInfo,

@@ -1,8 +1,10 @@
-//! `shanghai.jobs`, `shanghai.recoverable`, `shanghai.versions`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
+//! `shanghai.jobs`, `shanghai.recoverable`, `shanghai.sequence_reserves`, `shanghai.versions`,
+//! `shanghai.encryption_keys` and `shanghai.check_ranges()`.
 
 use crate::VirtualContext;
 use crate::row::{Row, time};
-use catalog::{Catalog, VirtualTable};
+use catalog::builtin::roles::READ_ALL_STATS;
+use catalog::{Catalog, Privileges, Securable, VirtualTable};
 use datum::{Datum, SqlType};
 
 pub(crate) fn jobs(table: &VirtualTable, _: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
@@ -21,6 +23,30 @@ pub(crate) fn jobs(table: &VirtualTable, _: &Catalog, context: &VirtualContext) 
             .put("as_of", time(job.as_of))
             .put("error", job.error.as_deref())
             .put("warning", job.warning.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+pub(crate) fn sequence_reserves(
+    table: &VirtualTable,
+    catalog: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let (rights, needed) = (&context.rights, Privileges::USAGE | Privileges::SELECT);
+    let shown = context.sequence_reserves.iter().filter_map(|reserve| {
+        let sequence = catalog.sequence(reserve.sequence)?;
+        let is_shown = rights.inherits(READ_ALL_STATS)
+            || rights.has(needed, Securable::Relation(sequence.oid), catalog);
+        is_shown.then_some((reserve, sequence))
+    });
+    let rows = shown.map(|(reserve, sequence)| {
+        Row::new(table)
+            .put("database_name", catalog.database(sequence.database).map(|own| own.name.as_str()))
+            .put("schema_name", catalog.schema(sequence.schema).map(|own| own.name.as_str()))
+            .put("sequence_name", &sequence.name)
+            .put("remaining", reserve.remaining.cast_signed())
+            .put("size", reserve.size.cast_signed())
             .done()
     });
     rows.collect()

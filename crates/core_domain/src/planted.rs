@@ -73,6 +73,8 @@ listed_enum! {
         TruncatedReadsAreValid,
         /// A node goes on with its block of values after a sequence has restarted.
         SequenceBlocksOutliveRestarts,
+        /// A node gives out values of its reserve without recording that on its disk.
+        ReservedValuesReturn,
         /// A read by key that finds no row adds nothing to the causal token (rule 20).
         TokenForgetsDeletions,
         /// The engine goes on after a failed write, behind a hole in its log. The simulator's disk reads this switch.

@@ -45,6 +45,8 @@ pub enum Feature {
     LargeBacklogs,
     /// Counters at the timestamp oracle.
     Counters,
+    /// Values of sequences that nodes keep on their disks, and the records of them in the system range.
+    SequenceReserves,
     /// Requests for a split that name the generation of the range.
     FencedSplits,
     /// Values outside their rows, and large objects.
@@ -75,6 +77,7 @@ impl Feature {
             | Self::ExtendedChangeLogs
             | Self::LargeBacklogs
             | Self::Counters
+            | Self::SequenceReserves
             | Self::FencedSplits
             | Self::LargeValues
             | Self::LockRecovery
@@ -102,6 +105,7 @@ impl fmt::Display for Feature {
             Self::ShortLeases => "short leases",
             Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
+            Self::SequenceReserves => "reserves of sequences",
             Self::LargeValues => "large values and large objects",
             Self::SchemaChangeJobs => "jobs of schema changes",
             Self::Undrop => "statements that bring back dropped objects",

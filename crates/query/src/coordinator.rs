@@ -24,12 +24,12 @@ use crate::waits::LockWaits;
 use async_trait::async_trait;
 use cluster::Transport;
 use core_domain::history::{Export, ExportPage};
-use core_domain::kv::{Counter, CounterAnswer, CounterCall, CounterOp, Counters};
+use core_domain::kv::{Counter, CounterAnswer, CounterCall, CounterOp, Counters, ReserveDisk};
 use core_domain::version::Feature;
 use core_domain::{
     ConsistencyLevel, HandOff, Key, KvResult, KvStore, KvTransaction, LockWait, NodeId, OtherWaits,
     PointRead, RangeAdmin, RangeId, ReadWish, SharedSnapshot, Span, Timestamp, TimestampOracle,
-    TxnId, TxnOptions, TxnStatus, WaitGraph,
+    TxnId, TxnOptions, TxnStatus, Value, WaitGraph,
 };
 use placement::{
     Liveness, LocalNode, NodePool, PeerList, Placement, Quiescence, SendTuning, Snapshots,
@@ -37,7 +37,7 @@ use placement::{
 use replication::{Leadership, SYSTEM_RANGE, Store};
 use std::sync::Arc;
 use std::time::Duration;
-use transactions::{Evaluator, RangeRequest};
+use transactions::{Evaluator, RangeRequest, ReserveRecord};
 
 const FINISHING_MAX: Duration = Duration::from_secs(1);
 
@@ -46,6 +46,7 @@ pub struct TxnCoordinator {
     context: Arc<TxnContext>,
     placement: Placement,
     outcomes: Arc<Outcomes>,
+    reserves: ReserveRecord,
 }
 
 core_domain::thread_safe!(TxnCoordinator);
@@ -59,6 +60,7 @@ impl TxnCoordinator {
         peers: PeerList,
         tuning: SendTuning,
     ) -> Arc<Self> {
+        let reserves = ReserveRecord::new(store.engine().clone());
         let liveness = Liveness::new(transport.clone(), peers);
         let node = Arc::new(LocalNode { store, evaluator, transport, liveness, tuning });
         let pool = Arc::new(NodePool::new(node.clone()));
@@ -66,7 +68,7 @@ impl TxnCoordinator {
         let client = Arc::new(PlacementClient(context.clone()));
         let placement = Placement::start(node, pool, client, context.snapshots.clone());
         let outcomes = Outcomes::start(context.clone(), placement.gc.clone());
-        Arc::new(Self { context, placement, outcomes })
+        Arc::new(Self { context, placement, outcomes, reserves })
     }
 
     /// This node's part in the placement of ranges and in garbage collection.
@@ -299,6 +301,17 @@ impl Counters for TxnCoordinator {
             let op = CounterOp::GiveBack { taken_at, count };
             self.context.oracle.tell_counter(CounterCall { counter, op });
         }
+    }
+}
+
+#[async_trait]
+impl ReserveDisk for TxnCoordinator {
+    fn load_reserves(&self) -> KvResult<Option<Value>> {
+        self.reserves.load()
+    }
+
+    async fn save_reserves(&self, record: Vec<u8>) -> KvResult<()> {
+        self.reserves.save(record).await
     }
 }
 

@@ -18,6 +18,7 @@
 //! oracle_record  the oracle's window and timeline on disk
 //! disk_space     refuses rows when the disk is nearly full
 //! hints          provisional writes on this node's disk
+//! reserves       this node's reserves of sequence values, on its disk
 //! reclaim        what a new leader asks the coordinators about their locks
 //! lock_horizon   the record of which locks it may restore
 //! group          what evaluation needs of a replica
@@ -60,6 +61,7 @@ mod read;
 mod reclaim;
 mod record;
 mod request;
+mod reserves;
 mod state;
 mod system;
 
@@ -83,6 +85,7 @@ pub use request::{
     AsyncPrewrite, BulkPart, BulkScope, ChangesRequest, ForeignIntent, LockedKey, RangeError,
     RangeRequest, RangeResponse, ScanRequest, ValidatedCommit, Write, kv_error,
 };
+pub use reserves::ReserveRecord;
 pub use state::closed::Closing;
 pub use state::gate::Admission;
 pub use state::load::Load;

@@ -5,7 +5,7 @@ use catalog::keys::{SequenceState, sequence_key};
 use catalog::{Catalog, Oid, SequenceDescriptor};
 use executor::execution::ExecContext;
 use executor::sequence::ordered;
-use executor::sequence::resets::{LockedSequence, Reset};
+use executor::sequence::resets::{self, LockedSequence, Reset};
 use schema_changes::CatalogUpdate;
 use sql_error::SqlResult;
 use std::sync::Arc;
@@ -53,9 +53,13 @@ impl SequenceWork {
         for &(oid, state) in &self.states {
             let key = ctx.catalog.sequence(oid).map_or_else(|| sequence_key(oid), |own| own.key());
             let locked = LockedSequence::lock(&*ctx.txn, oid, key, ctx.wait()).await?;
-            match state {
-                Some(state) => locked.reset(state, Reset::Restart)?,
-                None => locked.remove()?,
+            let Some((sequence, state)) = ctx.catalog.sequence(oid).zip(state) else {
+                locked.remove()?;
+                continue;
+            };
+            let stored = locked.reset(sequence, state, Reset::Restart)?;
+            if let Some(warning) = resets::warning(sequence, state, stored) {
+                ctx.host.warn_once(&warning);
             }
         }
         Ok(())

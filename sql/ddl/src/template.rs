@@ -116,7 +116,7 @@ async fn advance(states: Vec<(Oid, SequenceState)>, ctx: &ExecContext) -> SqlRes
         };
         // Even if the stored value is ahead, a node may hold a block of lower ones.
         let furthest = locked.state.into_iter().chain([state]).max_by_key(|own| position(*own));
-        locked.reset(furthest.unwrap_or(state), Reset::Setval)?;
+        locked.reset(sequence, furthest.unwrap_or(state), Reset::Setval)?;
         moved.push(oid);
     }
     Ok(moved)

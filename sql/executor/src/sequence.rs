@@ -8,9 +8,11 @@
 //! A block is good up to a schema epoch. A restart or `setval` advances the epoch, so a node that knows of a later one checks
 //! the sequence's [`resets`] before it goes on with the block.
 //!
-//! Values that must be in order across nodes come from the timestamp oracle, to which [`ordered`] hands the blocks.
+//! Values that must be in order across nodes come from the timestamp oracle, to which [`ordered`] hands the blocks. A node that is
+//! cut off takes the blocks of provisional writes from its [`reserves`].
 
 pub mod ordered;
+pub mod reserves;
 pub mod resets;
 
 use catalog::keys::SequenceState;
@@ -23,6 +25,7 @@ use core_domain::{
     Timestamp, TxnOptions, WaitPolicy,
 };
 use parking_lot::Mutex;
+use reserves::Reserves;
 use resets::{LockedSequence, Reset, Resets};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
@@ -52,6 +55,7 @@ pub struct Sequences {
     filling: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<()>>>>,
     /// When a provisional write last failed to check a block.
     cut_off_at: Mutex<Option<Instant>>,
+    reserves: Reserves,
 }
 
 /// Where a session gets the values of a sequence.
@@ -110,6 +114,7 @@ pub fn expect(catalog: &Catalog, oid: u32) -> SqlResult<&Arc<SequenceDescriptor>
 impl Sequences {
     pub fn new(kv: Arc<dyn KvStore>) -> Self {
         Self {
+            reserves: Reserves::load(&*kv),
             kv,
             blocks: Mutex::default(),
             blocks_fetched: AtomicU64::new(0),
@@ -175,6 +180,7 @@ impl Sequences {
 
     /// Brings a sequence's block up to `epoch`, or drops it. `resets` were read in that epoch or later.
     fn renew_block(&self, oid: u32, resets: Resets, epoch: Timestamp) {
+        self.reserves.note_resets(oid, resets);
         let mut blocks = self.blocks.lock();
         let is_kept = is_planted(PlantedBug::SequenceBlocksOutliveRestarts);
         match blocks.get_mut(&oid).filter(|block| block.origin.resets == resets || is_kept) {
@@ -185,7 +191,9 @@ impl Sequences {
 
     /// A provisional write must not need a leader: on a node that is cut off, it uses the block unchecked.
     async fn take_provisionally(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
-        if self.cut_off_at.lock().is_none_or(|at| at.elapsed() >= PROVISIONAL_PAUSE) {
+        if !self.reserves.is_cut_off()
+            && self.cut_off_at.lock().is_none_or(|at| at.elapsed() >= PROVISIONAL_PAUSE)
+        {
             let check = self.check_block(sequence.oid, self.kv.catalog_changed());
             if !matches!(tokio::time::timeout(PROVISIONAL_WAIT_MAX, check).await, Ok(Ok(()))) {
                 *self.cut_off_at.lock() = Some(Instant::now());
@@ -209,9 +217,19 @@ impl Sequences {
         sequence: &Arc<SequenceDescriptor>,
         is_provisional: bool,
     ) -> SqlResult<Option<Taken>> {
-        if is_provisional && let Some(taken) = self.take_provisionally(sequence).await {
-            return Ok(Some(taken));
+        if !is_provisional {
+            return self.next_from_leader(sequence).await;
         }
+        match self.take_provisionally(sequence).await {
+            Some(taken) => Ok(Some(taken)),
+            None => Box::pin(self.next_or_reserved(sequence)).await,
+        }
+    }
+
+    async fn next_from_leader(
+        &self,
+        sequence: &Arc<SequenceDescriptor>,
+    ) -> SqlResult<Option<Taken>> {
         let epoch = self.kv.catalog_changed();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
@@ -224,7 +242,7 @@ impl Sequences {
             None => (Limit::SequenceBlock.of(BLOCK), BLOCK),
         };
         let (began, trips) = (Instant::now(), RoundTrips::current());
-        let (mut values, origin) = loop {
+        let (values, origin) = loop {
             let fetched = self.fetch(sequence, count as u64).await;
             let fetched = fetched.map_err(|error| match &*error.sqlstate {
                 "58030" => {
@@ -239,16 +257,27 @@ impl Sequences {
                 Fetched::Absent => return Ok(None),
             }
         };
+        let is_far = RoundTrips::current().all > trips.all + 1 && began.elapsed() >= SLOW_FETCH;
+        let size_next = if is_far { BLOCK_MAX } else { size_next };
+        self.begin_block(sequence, values, origin, size_next).map(Some)
+    }
+
+    /// Makes `values` this node's block, and takes the first.
+    fn begin_block(
+        &self,
+        sequence: &Arc<SequenceDescriptor>,
+        mut values: Run,
+        origin: Origin,
+        size_next: usize,
+    ) -> SqlResult<Taken> {
         let first = values
             .pop_front()
             .ok_or_else(|| SqlError::internal("a block of a sequence without values"))?;
-        let is_far = RoundTrips::current().all > trips.all + 1 && began.elapsed() >= SLOW_FETCH;
-        let size_next = if is_far { BLOCK_MAX } else { size_next };
         let number = self.blocks_fetched.fetch_add(1, Ordering::Relaxed);
         let descriptor = sequence.clone();
         let block = Block { number, origin, descriptor, values, given: first, size_next };
         self.blocks.lock().insert(sequence.oid, block);
-        Ok(Some(Taken { value: first, origin, block: Some(number) }))
+        Ok(Taken { value: first, origin, block: Some(number) })
     }
 
     /// The next value of a sequence that `txn` has created or changed.
@@ -290,7 +319,7 @@ impl Sequences {
         }
     }
 
-    /// `setval`: at once, whatever becomes of the transaction, unless the sequence `is_own`.
+    /// `setval`: at once, whatever becomes of the transaction, unless the sequence `is_own`. Returns the state that it has stored.
     ///
     /// # Errors
     /// 22003 for a value that the sequence does not have.
@@ -301,43 +330,43 @@ impl Sequences {
         state: SequenceState,
         is_own: bool,
         reset: Reset,
-    ) -> SqlResult<()> {
+    ) -> SqlResult<SequenceState> {
         check_bounds(sequence, state.last_value)?;
-        if is_own
-            || apart_from(txn, sequence, || self.try_set(sequence, state, reset)).await?
-                != Some(true)
-        {
-            lock(txn, sequence).await?.reset(state, reset)?;
+        if !is_own {
+            let stored = apart_from(txn, sequence, || self.try_set(sequence, state, reset)).await?;
+            if let Some(stored) = stored.flatten() {
+                return Ok(stored);
+            }
         }
-        Ok(())
+        Ok(lock(txn, sequence).await?.reset(sequence, state, reset)?)
     }
 
-    /// False if the sequence is not committed yet.
+    /// `None` if the sequence is not committed yet.
     async fn try_set(
         &self,
         sequence: &SequenceDescriptor,
         state: SequenceState,
         reset: Reset,
-    ) -> SqlResult<bool> {
+    ) -> SqlResult<Option<SequenceState>> {
         let key = sequence.key();
         let filling = self.filling(sequence.oid);
         let _one_at_a_time = filling.lock().await;
-        loop {
+        let stored = loop {
             let own = self.kv.begin(TxnOptions::default()).await?;
             own.begin_statement(StatementMode::Strong).await?;
             if own.get(&key, ReadAt::Latest).await?.is_none() {
                 own.rollback().await;
-                return Ok(false);
+                return Ok(None);
             }
-            lock_briefly(&*own, sequence).await?.reset(state, reset)?;
+            let stored = lock_briefly(&*own, sequence).await?.reset(sequence, state, reset)?;
             match own.commit().await {
-                Ok(_) => break,
+                Ok(_) => break stored,
                 Err(error) if error.is_retryable() => continue,
                 Err(error) => return Err(error.into()),
             }
-        }
+        };
         self.blocks.lock().remove(&sequence.oid);
-        Ok(true)
+        Ok(Some(stored))
     }
 
     /// As [`state`](Self::state); `None` before the first value.
@@ -383,6 +412,7 @@ impl Sequences {
 
     /// Forgets the block: the sequence was altered, restarted or dropped.
     pub fn forget(&self, sequence: u32) {
+        self.reserves.suspend(sequence);
         self.blocks.lock().remove(&sequence);
         self.counters.lock().remove(&sequence);
         self.filling.lock().remove(&sequence);

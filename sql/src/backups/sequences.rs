@@ -77,7 +77,7 @@ pub(super) async fn restore(
                 continue;
             }
             // Even if the stored value is ahead, a node may hold a block of lower ones.
-            locked.reset(new, Reset::Setval)?;
+            locked.reset(sequence, new, Reset::Setval)?;
             advanced.reset.push(sequence.oid);
         }
     }

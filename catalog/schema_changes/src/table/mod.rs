@@ -638,6 +638,9 @@ pub fn set_index_options(
 
 fn check_options(change: &mut CatalogChange, table: &TableDescriptor) -> Result<()> {
     options::check(table)?;
+    if table.options.iter().any(|(name, _)| name == catalog::sequence_reserves::OPTION) {
+        change.require_upgraded("reserves of sequences")?;
+    }
     if table.expiration().is_some() && table.primary_key_ordinals().is_empty() {
         change.notices_push(
             "01000",

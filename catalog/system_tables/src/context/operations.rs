@@ -86,6 +86,14 @@ impl RangeCheckInfo {
     }
 }
 
+/// A row of `shanghai.sequence_reserves`.
+#[derive(Clone, Copy, Debug)]
+pub struct ReserveInfo {
+    pub sequence: catalog::Oid,
+    pub remaining: u64,
+    pub size: u64,
+}
+
 /// A row of `shanghai.recoverable`. Times are microseconds since 1970.
 #[derive(Clone, Debug)]
 pub struct RecoverableInfo {

@@ -15,6 +15,7 @@
 //! no_wait.rs      KvNoWait            statements on one row, without a future
 //! store.rs        KvStore             with TimestampOracle, WaitGraph and RangeAdmin
 //! counters.rs     Counters            values in one order for all nodes
+//! reserve_disk.rs ReserveDisk         the values that this node keeps for an outage
 //! ```
 //!
 //! An UPDATE calls `begin_statement`, `lock` and `put`, and then its transaction calls `commit`. Constraints, rows, types and
@@ -26,6 +27,7 @@ mod counters;
 mod locks;
 mod no_wait;
 mod reads;
+mod reserve_disk;
 mod savepoints;
 mod shared;
 mod statements;
@@ -38,6 +40,7 @@ pub use counters::{Counter, CounterAnswer, CounterCall, CounterOp, Counters, Run
 pub use locks::{KvLocks, LockMode, LockedValue, Unlock, WaitPolicy};
 pub use no_wait::KvNoWait;
 pub use reads::{KvReads, PointRead, ReadAt, ScanOptions, ScanPage};
+pub use reserve_disk::{RESERVES_KEY, ReserveDisk};
 pub use savepoints::{KvSavepoints, SavepointId, SavepointKind};
 pub use shared::{KvShared, NearestReplicas, SharedSnapshot};
 pub use statements::{KvStatements, RecentStatement, RecentUse, StatementMode, StatementState};

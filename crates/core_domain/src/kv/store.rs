@@ -1,7 +1,8 @@
 //! What a node offers outside a transaction.
 
 use super::{
-    CommitPoint, Counters, KvTransaction, LockMode, PointRead, SharedSnapshot, TxnOptions,
+    CommitPoint, Counters, KvTransaction, LockMode, PointRead, ReserveDisk, SharedSnapshot,
+    TxnOptions,
 };
 use crate::consistency::ReadWish;
 use crate::error::KvResult;
@@ -18,7 +19,7 @@ use std::time::Duration;
 
 /// Begins transactions, and serves the reads that need none.
 #[async_trait]
-pub trait KvStore: TimestampOracle + Counters + WaitGraph + RangeAdmin {
+pub trait KvStore: TimestampOracle + Counters + ReserveDisk + WaitGraph + RangeAdmin {
     async fn begin(&self, options: TxnOptions) -> KvResult<Arc<dyn KvTransaction>>;
 
     /// A read-only transaction whose statement has the snapshot of one on another node.

@@ -76,6 +76,8 @@ pub fn note_loss(left: &dyn EngineReader, loss: &LogLoss) -> Result<WriteBatch> 
     }
     let mut batch = WriteBatch::new();
     batch.put(Cf::Local, LOSS_KEY, format::seal(&Loss { description, is_torn_end }));
+    // The lost writes may have recorded that some of these values were given out.
+    batch.delete(Cf::Local, core_domain::kv::RESERVES_KEY);
     for range in ranges_on_disk(left)? {
         if read_record::<Meta>(left, range, Tag::Meta)?.is_some() {
             mark_for_rebuild(&mut batch, range);

@@ -14,7 +14,7 @@ use crate::session_core::sequences::Reserving;
 use catalog::keys::SequenceState;
 use catalog::{Privileges, Securable, SequenceDescriptor};
 use core_domain::ConsistencyLevel;
-use executor::sequence::resets::Reset;
+use executor::sequence::resets::{self, Reset};
 use executor::sequence::{self, Source, Taken};
 use expr::session_facts::SequenceAccess;
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -125,7 +125,11 @@ impl Facts {
             if !is_own {
                 self.core.permit_effect().await?;
             }
-            self.server.sequences.set(&*self.txn, sequence, state, is_own, reset).await?;
+            let stored =
+                self.server.sequences.set(&*self.txn, sequence, state, is_own, reset).await?;
+            if let Some(warning) = resets::warning(sequence, state, stored) {
+                self.core.warn_once(&warning);
+            }
             if !is_own {
                 self.core.note_own_setval(sequence.oid);
                 self.server.forget_numbers(&[sequence.oid]).await;

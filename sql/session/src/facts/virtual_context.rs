@@ -96,6 +96,10 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        let sequence_reserves = match table.name {
+            "sequence_reserves" => self.server.sequences.reserve_infos(&self.scope.catalog),
+            _ => Vec::new(),
+        };
         let prepared_transactions = match table.name {
             "pg_prepared_xacts" => self.prepared_transactions().await?,
             _ => Vec::new(),
@@ -191,6 +195,7 @@ impl Facts {
             events,
             jobs,
             recoverable,
+            sequence_reserves,
             slots,
             subscriptions,
             range_checks,

@@ -30,6 +30,7 @@
 //! provisional.rs        lists the provisional writes that wait
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
+//! sequence_reserves.rs  keeps this node's reserves of sequence values filled
 //! services.rs           the traits through which services register
 //! sizes.rs              the sizes of tables and indexes
 //! temporary.rs          the storage of temporary tables
@@ -70,6 +71,7 @@ pub(crate) mod plan_cache;
 mod provisional;
 mod registry;
 mod repair;
+pub mod sequence_reserves;
 pub mod services;
 mod sightings;
 pub(crate) mod sizes;

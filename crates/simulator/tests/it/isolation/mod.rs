@@ -16,6 +16,7 @@ mod lost_locks;
 mod matrix;
 mod missed_changes;
 mod running_commits;
+mod sequence_reserves;
 mod sequences;
 mod snapshots;
 

@@ -149,6 +149,7 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "clock",
             "oracle_record",
             "counters",
+            "reserves",
             "disk_space",
             "hints",
             "reclaim",
