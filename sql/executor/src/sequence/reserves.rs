@@ -135,29 +135,34 @@ impl Sequences {
     ) -> SqlResult<Option<Taken>> {
         let remaining = self.reserves.state.lock().usable(sequence).map(Reserve::remaining);
         let Some(remaining) = remaining else { return self.next_from_leader(sequence).await };
-        if !self.reserves.is_cut_off() {
-            let wait = if remaining > 0 { FETCH_WAIT_MAX } else { Duration::MAX };
-            match tokio::time::timeout(wait, self.next_from_leader(sequence)).await {
+        if remaining > 0 && !self.reserves.is_cut_off() {
+            match tokio::time::timeout(FETCH_WAIT_MAX, self.next_from_leader(sequence)).await {
                 Ok(fetched) if !fetched.as_ref().is_err_and(is_unavailable) => return fetched,
                 _ => self.reserves.is_cut_off.store(true, Ordering::Relaxed),
             }
         }
-        self.claim(sequence).await.map(Some)
+        if let Some(taken) = self.claim(sequence).await? {
+            return Ok(Some(taken));
+        }
+        // The leader may only have been slow.
+        let fetched = self.next_from_leader(sequence).await;
+        fetched.map_err(|error| if is_unavailable(&error) { used_up(sequence) } else { error })
     }
 
-    /// Moves a block from the reserve into memory, and takes its first value.
-    async fn claim(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Taken> {
+    /// Moves a block from the reserve into memory, and takes its first value. `None` if the reserve has no usable value.
+    async fn claim(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
         let _changing = self.reserves.changing.lock().await;
         if let Some(taken) = self.take_in(sequence, Timestamp::ZERO) {
-            return Ok(taken);
+            return Ok(Some(taken));
         }
         let claimed = self.reserves.state.lock().claim(sequence);
-        let (values, resets) = claimed.ok_or_else(|| used_up(sequence))?;
+        let Some((values, resets)) = claimed else { return Ok(None) };
         if !is_planted(PlantedBug::ReservedValuesReturn) {
             self.save_reserves().await?;
         }
         // With this epoch, every statement but a provisional write checks the resets first.
-        self.begin_block(sequence, values, Origin { resets, epoch: Timestamp::ZERO }, BLOCK)
+        let origin = Origin { resets, epoch: Timestamp::ZERO };
+        self.begin_block(sequence, values, origin, BLOCK).map(Some)
     }
 
     /// Compares this node's count of reports with the one in the system range, and raises both if it has claimed values.
