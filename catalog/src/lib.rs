@@ -6,6 +6,7 @@
 //!
 //! ```text
 //! shadowing        when a user's object may take the place of a built-in one
+//! sequence_reserves  which sequences nodes keep values of, and how many
 //! privileges       what a role may do
 //! older_dumps      whether a dump for PostgreSQL 15 would lose anything
 //! usage            the objects that a stored definition uses

@@ -6,6 +6,7 @@ use crate::{
     Catalog, Oid, Privileges, Result, Rights, RowKey, Securable, SequenceDescriptor,
     TableDescriptor,
 };
+use datum::SqlType;
 use sql_error::SqlError;
 use std::collections::BTreeMap;
 
@@ -20,11 +21,33 @@ const DEFAULT_CLUSTER_PARTS: u64 = 16;
 /// The same if the option is set.
 const CLUSTER_PARTS_MIN: u64 = 2;
 
-/// By sequence: the largest size that one of its tables asks for, or `None` for the default.
-pub type Wanted = BTreeMap<Oid, Option<u64>>;
+/// By sequence.
+pub type Wanted = BTreeMap<Oid, Demand>;
+
+/// What the tables that use a sequence require of its reserves.
+#[derive(Clone, Copy)]
+pub struct Demand {
+    /// The largest size that one of them asks for, or `None` for the default.
+    pub asked: Option<u64>,
+    /// The largest value that fits all their integer columns, which may be narrower than the sequence.
+    pub value_max: i64,
+}
+
+impl Default for Demand {
+    fn default() -> Self {
+        Self { asked: None, value_max: i64::MAX }
+    }
+}
 
 /// The sequences in the defaults and identities of the tables that take provisional writes, and of their partitions.
 pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
+    // Otherwise any role could use up the sequence of another, or shrink its reserves, by naming it in a default.
+    let may_use = |table: &TableDescriptor, sequence: Oid| {
+        let (needed, object) =
+            (Privileges::USAGE | Privileges::UPDATE, Securable::Relation(sequence));
+        !are_privileges_enforced
+            || Rights::of(table.owner, table.database, catalog).has(needed, object, catalog)
+    };
     let mut wanted = Wanted::new();
     for root in catalog.tables().filter(|table| has_strategy(table)) {
         let (asked, tree) = (asked_size(root), catalog.partition_tree(root.oid));
@@ -34,23 +57,32 @@ pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
             continue;
         }
         for table in tree {
-            // Otherwise any role could use up the sequence of another by naming it in a default.
-            let rights = Rights::of(table.owner, table.database, catalog);
-            let may_use = |sequence: &Oid| {
-                let needed = Privileges::USAGE | Privileges::UPDATE;
-                !are_privileges_enforced
-                    || rights.has(needed, Securable::Relation(*sequence), catalog)
-            };
             for column in &table.columns {
                 let identity = column.identity.map(|identity| identity.sequence);
-                let defaults = column.default_sequences.iter().copied().filter(may_use);
-                for sequence in defaults.chain(identity) {
-                    let size = wanted.entry(sequence).or_default();
-                    *size = asked.max(*size);
+                let defaults = column.default_sequences.iter().copied();
+                for sequence in defaults.filter(|oid| may_use(table, *oid)).chain(identity) {
+                    let demand = wanted.entry(sequence).or_default();
+                    demand.asked = asked.max(demand.asked);
                 }
             }
         }
     }
+    // The gap that reserves leave must not push the sequence beyond what a column can hold.
+    for table in catalog.tables() {
+        for column in &table.columns {
+            for &sequence in &column.default_sequences {
+                let demand = wanted.get_mut(&sequence).filter(|_| may_use(table, sequence));
+                let Some(demand) = demand else { continue };
+                match integer_max(&column.ty.ty) {
+                    Some(max) => demand.value_max = demand.value_max.min(max),
+                    // The limit of a default such as `lpad(nextval('s')::text, 6, '0')` is unknown.
+                    None if demand.asked.is_none() => demand.value_max = 0,
+                    None => {}
+                }
+            }
+        }
+    }
+    wanted.retain(|_, demand| demand.value_max > 0);
     wanted
 }
 
@@ -58,17 +90,15 @@ pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
 pub fn size(
     sequence: &SequenceDescriptor,
     state: SequenceState,
-    asked: Option<u64>,
+    demand: Demand,
     nodes: u64,
 ) -> u64 {
-    let (start, end) = match sequence.increment.signum() {
-        1 => (sequence.min, sequence.max),
-        _ => (sequence.max, sequence.min),
-    };
+    let (min, max) = (sequence.min.max(-demand.value_max - 1), sequence.max.min(demand.value_max));
+    let (start, end) = if sequence.increment > 0 { (min, max) } else { (max, min) };
     let from = if sequence.cycle { start } else { state.last_value };
     let left = (i128::from(end) - i128::from(from)) / i128::from(sequence.increment);
     let left = u64::try_from(left).unwrap_or(0);
-    match asked {
+    match demand.asked {
         Some(asked) => asked.min(left / (CLUSTER_PARTS_MIN * nodes.max(1))),
         None => DEFAULT_SIZE_MAX.min(left / DEFAULT_PARTS.max(DEFAULT_CLUSTER_PARTS * nodes)),
     }
@@ -85,6 +115,15 @@ pub(crate) fn check(value: &str) -> Result<()> {
 
 fn parse(value: &str) -> Option<u64> {
     u64::try_from(value.parse::<i64>().ok()?).ok()
+}
+
+fn integer_max(ty: &SqlType) -> Option<i64> {
+    match ty {
+        SqlType::Int2 => Some(i64::from(i16::MAX)),
+        SqlType::Int4 => Some(i64::from(i32::MAX)),
+        SqlType::Int8 => Some(i64::MAX),
+        _ => None,
+    }
 }
 
 fn has_strategy(table: &TableDescriptor) -> bool {

@@ -17,7 +17,7 @@
 
 use super::resets::{self, Record, Resets};
 use super::{BLOCK, Origin, Sequences, Taken, lock_briefly};
-use catalog::sequence_reserves::{self, Wanted};
+use catalog::sequence_reserves::{self, Demand, Wanted};
 use catalog::{Catalog, Oid, SequenceDescriptor};
 use core_domain::kv::Run;
 use core_domain::planted::{PlantedBug, is_planted};
@@ -114,9 +114,9 @@ impl Sequences {
         if round.nodes < 2 {
             return Ok(());
         }
-        for (&oid, &asked) in round.wanted {
+        for (&oid, &demand) in round.wanted {
             let Some(sequence) = round.catalog.sequence(oid) else { continue };
-            match self.top_up(sequence, asked, round.nodes).await {
+            match self.top_up(sequence, demand, round.nodes).await {
                 // An open schema change holds this sequence, and must not hold up the others.
                 Err(error) if error.sqlstate == sqlstate::LOCK_NOT_AVAILABLE => {}
                 done => done?,
@@ -239,10 +239,10 @@ impl Sequences {
     async fn top_up(
         &self,
         sequence: &SequenceDescriptor,
-        asked: Option<u64>,
+        demand: Demand,
         nodes: u64,
     ) -> SqlResult<()> {
-        let oid = sequence.oid;
+        let (oid, asked) = (sequence.oid, demand.asked);
         let held = match self.reserves.state.lock().stored.reserves.get(&oid) {
             Some(own) if own.asked == asked && own.remaining() >= own.size.div_ceil(2) => {
                 return Ok(());
@@ -253,7 +253,7 @@ impl Sequences {
         let locked = lock_briefly(&*txn, sequence).await?;
         let Some(state) = locked.state else { return Ok(()) };
         let (size, resets) =
-            (sequence_reserves::size(sequence, state, asked, nodes), locked.resets);
+            (sequence_reserves::size(sequence, state, demand, nodes), locked.resets);
         let mut taken = None;
         if size > held {
             let (run, state) = state.next_run(sequence, size - held)?;
@@ -420,7 +420,8 @@ mod tests {
     #[test]
     fn reserves_leave_most_of_a_sequence() {
         let size = |own: &SequenceDescriptor, asked, nodes| {
-            sequence_reserves::size(own, SequenceState::initial(own), asked, nodes)
+            let demand = Demand { asked, ..Demand::default() };
+            sequence_reserves::size(own, SequenceState::initial(own), demand, nodes)
         };
         let (small, serial) = (sequence(1, 1, 32_767), sequence(1, 1, i64::from(i32::MAX)));
         assert_eq!(size(&small, None, 3), 31);

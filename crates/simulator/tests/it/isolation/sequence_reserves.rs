@@ -141,6 +141,23 @@ fn only_sequences_that_provisional_writes_may_use_have_reserves(site: Site) {
 }
 
 #[apply(simulated_cluster!)]
+fn reserves_leave_room_in_columns_that_are_narrower_than_their_sequence(site: Site) {
+    let nodes = site.found_three();
+    let mut session = nodes[0].session();
+    session.commit(
+        "CREATE SEQUENCE codes; CREATE SEQUENCE wide;
+         CREATE TABLE t (
+           id smallint PRIMARY KEY DEFAULT nextval('wide'),
+           code text DEFAULT lpad(nextval('codes')::text, 4, '0')
+         ) WITH (conflict_resolution = 'manual')",
+    );
+    sleep(ROUNDS);
+    let sizes = "SELECT string_agg(sequence_name || ' ' || size::text, ', ') FROM shanghai.sequence_reserves";
+    session.until(sizes, "wide 31");
+    assert_eq!(session.rows("INSERT INTO t DEFAULT VALUES RETURNING code"), ["0001"]);
+}
+
+#[apply(simulated_cluster!)]
 fn a_single_node_keeps_no_reserve(site: Site) {
     let [node] = site.start([""]);
     let mut session = eventual(node);
