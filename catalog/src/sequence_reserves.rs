@@ -10,16 +10,8 @@ use datum::SqlType;
 use sql_error::SqlError;
 use std::collections::BTreeMap;
 
-/// The table option that sets the number of values for each node. Zero turns reserves off.
+/// The table option that sets the number of values for each node. Reserves leave gaps and limit `setval`, so a table must ask for them.
 pub const OPTION: &str = "sequence_reserve";
-
-const DEFAULT_SIZE_MAX: u64 = 10_000_000;
-/// By default one node gets at most one of so many parts of the values that are left.
-const DEFAULT_PARTS: u64 = 1024;
-/// The same for all nodes together.
-const DEFAULT_CLUSTER_PARTS: u64 = 16;
-/// The same if the option is set.
-const CLUSTER_PARTS_MIN: u64 = 2;
 
 /// By sequence.
 pub type Wanted = BTreeMap<Oid, Demand>;
@@ -27,19 +19,19 @@ pub type Wanted = BTreeMap<Oid, Demand>;
 /// What the tables that use a sequence require of its reserves.
 #[derive(Clone, Copy)]
 pub struct Demand {
-    /// The largest size that one of them asks for, or `None` for the default.
-    pub asked: Option<u64>,
+    /// The largest size that one of them asks for.
+    pub asked: u64,
     /// The largest value that fits all their integer columns, which may be narrower than the sequence.
     pub value_max: i64,
 }
 
 impl Default for Demand {
     fn default() -> Self {
-        Self { asked: None, value_max: i64::MAX }
+        Self { asked: 0, value_max: i64::MAX }
     }
 }
 
-/// The sequences in the defaults and identities of the tables that take provisional writes, and of their partitions.
+/// The sequences in the defaults and identities of the tables that ask for reserves, and of their partitions.
 pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
     // Otherwise any role could use up the sequence of another, or shrink its reserves, by naming it in a default.
     let may_use = |table: &TableDescriptor, sequence: Oid| {
@@ -50,10 +42,11 @@ pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
     };
     let mut wanted = Wanted::new();
     for root in catalog.tables().filter(|table| has_strategy(table)) {
-        let (asked, tree) = (asked_size(root), catalog.partition_tree(root.oid));
+        let Some(asked) = asked_size(root).filter(|size| *size > 0) else { continue };
+        let tree = catalog.partition_tree(root.oid);
         // A dump adds the primary key after its `setval`, so a load meets no reserves.
         let has_key = tree.iter().any(|table| table.row_key() != RowKey::Hidden);
-        if asked == Some(0) || !has_key || catalog.ancestors(root.oid).any(|up| has_strategy(up)) {
+        if !has_key || catalog.ancestors(root.oid).any(|up| has_strategy(up)) {
             continue;
         }
         for table in tree {
@@ -72,21 +65,16 @@ pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
         for column in &table.columns {
             for &sequence in &column.default_sequences {
                 let demand = wanted.get_mut(&sequence).filter(|_| may_use(table, sequence));
-                let Some(demand) = demand else { continue };
-                match integer_max(&column.ty.ty) {
-                    Some(max) => demand.value_max = demand.value_max.min(max),
-                    // The limit of a default such as `lpad(nextval('s')::text, 6, '0')` is unknown.
-                    None if demand.asked.is_none() => demand.value_max = 0,
-                    None => {}
+                if let Some((demand, max)) = demand.zip(integer_max(&column.ty.ty)) {
+                    demand.value_max = demand.value_max.min(max);
                 }
             }
         }
     }
-    wanted.retain(|_, demand| demand.value_max > 0);
     wanted
 }
 
-/// How many values one of `nodes` nodes should hold. Zero if the sequence has too few left.
+/// How many values one of `nodes` nodes should hold. All nodes together get at most half of those that are left.
 pub fn size(
     sequence: &SequenceDescriptor,
     state: SequenceState,
@@ -98,10 +86,7 @@ pub fn size(
     let from = if sequence.cycle { start } else { state.last_value };
     let left = (i128::from(end) - i128::from(from)) / i128::from(sequence.increment);
     let left = u64::try_from(left).unwrap_or(0);
-    match demand.asked {
-        Some(asked) => asked.min(left / (CLUSTER_PARTS_MIN * nodes.max(1))),
-        None => DEFAULT_SIZE_MAX.min(left / DEFAULT_PARTS.max(DEFAULT_CLUSTER_PARTS * nodes)),
-    }
+    demand.asked.min(left / (2 * nodes.max(1)))
 }
 
 /// # Errors

@@ -80,7 +80,7 @@ struct Reserve {
     runs: VecDeque<Run>,
     /// What it held after the last top-up, and what its tables asked for then.
     size: u64,
-    asked: Option<u64>,
+    asked: u64,
     /// The sequence's increment and bounds, resets and series when the values were taken.
     shape: [i64; 3],
     resets: Resets,
@@ -418,19 +418,16 @@ mod tests {
     }
 
     #[test]
-    fn reserves_leave_most_of_a_sequence() {
+    fn reserves_leave_half_of_a_sequence() {
         let size = |own: &SequenceDescriptor, asked, nodes| {
             let demand = Demand { asked, ..Demand::default() };
             sequence_reserves::size(own, SequenceState::initial(own), demand, nodes)
         };
-        let (small, serial) = (sequence(1, 1, 32_767), sequence(1, 1, i64::from(i32::MAX)));
-        assert_eq!(size(&small, None, 3), 31);
-        assert_eq!(size(&serial, None, 3), 2_097_151);
-        assert_eq!(size(&serial, None, 1000), 134_217);
-        assert_eq!(size(&sequence(-1, i64::MIN, i64::MAX), None, 3), 10_000_000);
-        assert_eq!(size(&sequence(100, 1, 32_767), None, 3), 0);
-        assert_eq!(size(&small, Some(500), 3), 500);
-        assert_eq!(size(&small, Some(1_000_000), 3), 5461);
+        let small = sequence(1, 1, 32_767);
+        assert_eq!(size(&small, 500, 3), 500);
+        assert_eq!(size(&small, 1_000_000, 3), 5461);
+        assert_eq!(size(&sequence(-1, i64::MIN, i64::MAX), 10_000_000, 3), 10_000_000);
+        assert_eq!(size(&sequence(10_000, 1, 32_767), 500, 3), 0);
     }
 
     #[test]
@@ -439,7 +436,7 @@ mod tests {
         let reserve = Reserve {
             runs: VecDeque::from([Run { first: 1, step: 1, count: 10 }]),
             size: 10,
-            asked: None,
+            asked: 10,
             shape: shape(&own),
             resets: Resets::default(),
             series: 1,

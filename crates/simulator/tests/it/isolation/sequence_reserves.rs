@@ -125,6 +125,7 @@ fn only_sequences_that_provisional_writes_may_use_have_reserves(site: Site) {
     session.commit(&format!(
         "CREATE TABLE plain (id serial PRIMARY KEY);
          CREATE TABLE keyless (id serial) {OPTIONS};
+         CREATE TABLE unasked (id serial PRIMARY KEY) WITH (conflict_resolution = 'manual');
          CREATE TABLE unreserved (id serial PRIMARY KEY)
            WITH (conflict_resolution = 'manual', sequence_reserve = 0);
          CREATE ROLE clerk;
@@ -145,16 +146,15 @@ fn reserves_leave_room_in_columns_that_are_narrower_than_their_sequence(site: Si
     let nodes = site.found_three();
     let mut session = nodes[0].session();
     session.commit(
-        "CREATE SEQUENCE codes; CREATE SEQUENCE wide;
-         CREATE TABLE t (
-           id smallint PRIMARY KEY DEFAULT nextval('wide'),
-           code text DEFAULT lpad(nextval('codes')::text, 4, '0')
-         ) WITH (conflict_resolution = 'manual')",
+        "CREATE SEQUENCE wide;
+         CREATE TABLE t (id smallint PRIMARY KEY DEFAULT nextval('wide'))
+           WITH (conflict_resolution = 'manual', sequence_reserve = 1000000)",
     );
-    sleep(ROUNDS);
-    let sizes = "SELECT string_agg(sequence_name || ' ' || size::text, ', ') FROM shanghai.sequence_reserves";
-    session.until(sizes, "wide 31");
-    assert_eq!(session.rows("INSERT INTO t DEFAULT VALUES RETURNING code"), ["0001"]);
+    for node in nodes {
+        node.session().until("SELECT count(*) FROM shanghai.sequence_reserves", "1");
+    }
+    let id = "INSERT INTO t DEFAULT VALUES RETURNING id BETWEEN 10000 AND 16384";
+    assert_eq!(session.rows(id), ["t"]);
 }
 
 #[apply(simulated_cluster!)]
