@@ -1,6 +1,6 @@
 //! What `WITH (...)` of a table may say.
 
-use crate::conflict::{MERGE, RESOLUTION};
+use crate::conflict::{MERGE, RESOLUTION, merge_obstacle};
 use crate::descriptor::expiry;
 use crate::descriptor::table_options::boolean;
 use crate::temporary::is_temporary;
@@ -133,23 +133,17 @@ pub fn check_combinations(table: &TableDescriptor) -> Result<()> {
     if table.is_read_mostly() && !table.inheritance.is_empty() {
         return Err(SqlError::unsupported(format_args!("{READ_MOSTLY} with inheritance")));
     }
-    // A provisional write is merged later, outside the statement that would have to enforce these.
-    let feature = if table.options.iter().all(|(name, _)| name != RESOLUTION) {
+    if table.options.iter().all(|(name, _)| name != RESOLUTION) {
         return Ok(());
-    } else if !table.triggers.is_empty() {
-        "triggers"
-    } else if table.row_security.enabled {
-        "row-level security"
-    } else if table.is_read_mostly() {
+    }
+    // A new type or primary key may not suit the merge options.
+    Resolution::of(table)?;
+    let feature = if table.is_read_mostly() {
         READ_MOSTLY
     } else if table.expiration().is_some() {
         expiry::EXPRESSION
-    } else if has_partitioning {
-        "partitioning"
-    } else if !table.inheritance.is_empty() {
-        "inheritance"
-    } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
-        "exclusion constraints"
+    } else if let Some(feature) = merge_obstacle(table) {
+        feature
     } else {
         return Ok(());
     };

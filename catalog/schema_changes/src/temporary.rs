@@ -78,6 +78,7 @@ pub fn check_persistence(change: &CatalogChange) -> Result<()> {
             ObjectKey::Table(oid) => {
                 let Some(table) = change.catalog.table(oid) else { continue };
                 check_table(table)?;
+                check_older_merges(change, table)?;
                 inheritance::check_inherited_columns(change, table)?;
             }
             ObjectKey::View(oid) => {
@@ -182,6 +183,20 @@ fn named_by(change: &CatalogChange, key: ObjectKey) -> Vec<Oid> {
         named.extend(usage::routines_called(catalog, change.database, text, None));
     }
     named
+}
+
+/// A node of the previous release may merge any provisional write, and would refuse these.
+fn check_older_merges(change: &CatalogChange, table: &TableDescriptor) -> Result<()> {
+    let is_plain = table.triggers.is_empty()
+        && !table.row_security.enabled
+        && !table.is_partitioned()
+        && table.parent().is_none();
+    if is_plain || table.options.iter().all(|(name, _)| name != RESOLUTION) {
+        return Ok(());
+    }
+    change.require_upgraded(
+        "tables with both conflict_resolution and triggers, row-level security or partitioning",
+    )
 }
 
 fn check_table(table: &TableDescriptor) -> Result<()> {

@@ -5,18 +5,20 @@
 //! merge.stock = 'sum' | 'max' | 'min' | 'union'       of column stock, with merge_columns
 //! ```
 //!
-//! Without the first one, a table takes no provisional writes. A strategy is an implementation of
-//! [`Strategy`] and a place in `STRATEGIES`.
+//! Without the first one, a table takes no provisional writes. A partition without it follows its parent. A strategy is
+//! an implementation of [`Strategy`] and a place in `STRATEGIES`.
 
+pub mod former;
 mod merge;
 mod strategies;
 
 pub use merge::{Merge, merge_columns};
 
-use crate::{Result, RowKey, TableDescriptor};
+use crate::{Catalog, Result, RowKey, TableDescriptor};
 use datum::{Datum, typmod};
 use sql_error::SqlError;
 use std::fmt::Debug;
+use std::mem::discriminant;
 use strategies::{MergeColumns, STRATEGIES};
 
 pub const RESOLUTION: &str = "conflict_resolution";
@@ -71,11 +73,15 @@ pub trait Strategy: Debug + Send + Sync {
 
     /// Whether it matters which side is the later one.
     fn goes_by_time(&self, conflict: &Conflict<'_>) -> bool {
-        let verdict = |ours_is_later| {
-            let verdict = self.resolve(&Conflict { ours_is_later, ..*conflict });
-            verdict.as_ref().ok().map(std::mem::discriminant)
-        };
-        verdict(true) != verdict(false)
+        let verdict = |ours_is_later| self.resolve(&Conflict { ours_is_later, ..*conflict }).ok();
+        match (verdict(true), verdict(false)) {
+            (Some(Verdict::Merged(later)), Some(Verdict::Merged(earlier))) => {
+                later.iter().zip(&earlier).any(|(a, b)| a.compare(b).is_ne())
+            }
+            (later, earlier) => {
+                later.as_ref().map(discriminant) != earlier.as_ref().map(discriminant)
+            }
+        }
     }
 
     /// Whether both sides are kept until somebody calls `resolve_conflict()`.
@@ -103,8 +109,52 @@ pub fn rename_merge(table: &mut TableDescriptor, from: &str, to: Option<&str>) {
     }
 }
 
+/// Whether a strategy is in force for the rows of `table`.
+pub fn has_strategy(table: &TableDescriptor, catalog: &Catalog) -> bool {
+    declaring_table(table, catalog).is_some()
+}
+
+/// The table itself or its nearest ancestor with the option. It has no effect without a primary key.
+fn declaring_table<'a>(
+    table: &'a TableDescriptor,
+    catalog: &'a Catalog,
+) -> Option<&'a TableDescriptor> {
+    let mut own = table;
+    while own.options.iter().all(|(name, _)| name != RESOLUTION) {
+        own = &**catalog.table(own.parent()?)?;
+    }
+    (table.row_key() != RowKey::Hidden && own.row_key() != RowKey::Hidden).then_some(own)
+}
+
+/// A feature of the table that a merge cannot enforce, because it runs outside the writer's statement.
+pub fn merge_obstacle(table: &TableDescriptor) -> Option<&'static str> {
+    if table.triggers.iter().any(|trigger| trigger.enabled.fires(true)) {
+        Some("triggers that are ENABLE REPLICA or ENABLE ALWAYS")
+    } else if !table.inheritance.is_empty() {
+        Some("inheritance")
+    } else if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
+        Some("exclusion constraints")
+    } else {
+        None
+    }
+}
+
 impl Resolution {
-    /// `None`: the table takes no provisional writes.
+    /// That of the table or of an ancestor. `None`: the table takes no provisional writes.
+    ///
+    /// # Errors
+    /// As [`of`](Self::of).
+    pub fn in_force(table: &TableDescriptor, catalog: &Catalog) -> Result<Option<Self>> {
+        let Some(declaring) = declaring_table(table, catalog) else { return Ok(None) };
+        let mut found = Self::of(declaring)?;
+        if let Some(own) = found.as_mut().filter(|_| declaring.oid != table.oid) {
+            let ordinals = table.ordinals_in(declaring);
+            own.merges = ordinals.into_iter().map(|at| own.merges[at]).collect();
+        }
+        Ok(found)
+    }
+
+    /// What the table's own options say.
     ///
     /// # Errors
     /// 22023 for values that are none, 42703 for a column that is none, 0A000 for what a column's type cannot do.

@@ -335,7 +335,7 @@ fn a_primary_key_added_later_moves_the_rows() {
 }
 
 #[test]
-fn a_table_that_takes_provisional_writes_is_not_rewritten() {
+fn a_table_that_takes_provisional_writes_is_rewritten_if_its_options_stay_valid() {
     let mut f = Fixture::new();
     let mut stock = table("stock", vec![column("id", SqlType::Int4), column("n", SqlType::Int4)]);
     stock.primary_key = Some(key(&["id"]));
@@ -344,11 +344,18 @@ fn a_table_that_takes_provisional_writes_is_not_rewritten() {
         ("merge.n".into(), "sum".into()),
     ];
     let (t, _) = f.run(|c| create_table(c, stock));
-    // Without its key, or with a text to be summed, the option would not even be valid.
-    let error = f
-        .refuse(|c| constraint::drop_constraint(c, t, "stock_pkey", false, DropBehavior::Restrict));
-    assert_eq!(error.sqlstate, "0A000");
-    let error = f.refuse(|c| set_type(c, t, "n", ColumnType::plain(SqlType::Text), None, false));
+    let error = f.refuse(|c| {
+        c.suit_older_nodes();
+        set_type(c, t, "id", ColumnType::plain(SqlType::Int8), None, false)
+    });
+    assert_eq!(error.sqlstate, "55000");
+    let (_, update) =
+        f.run(|c| set_type(c, t, "id", ColumnType::plain(SqlType::Int8), None, false));
+    assert_eq!(update.rewrites.len(), 1);
+    let error = f.refuse(|c| {
+        set_type(c, t, "n", ColumnType::plain(SqlType::Text), None, false)?;
+        schema_changes::temporary::check_persistence(c)
+    });
     assert_eq!(error.sqlstate, "0A000");
 }
 

@@ -5,6 +5,7 @@
 //! events.rs        what event triggers learn of a change
 //! locks.rs         the table locks of a change; the session takes them, and its key locks (sql/session/src/ddl/schema_locks.rs)
 //! undo/            keeps what DROP and TRUNCATE remove, and finds it again
+//! former_storage.rs  records the storage that pending provisional writes name
 //! online/          follows the writers of an online change
 //! steps.rs         the work on rows, as a list; work.rs runs it
 //! staging.rs       commits the work of a job in batches, with checkpoints
@@ -32,6 +33,7 @@ mod definitions;
 pub mod events;
 mod expiry;
 mod explain;
+mod former_storage;
 mod index_build;
 mod index_check;
 mod loader;
@@ -61,7 +63,7 @@ pub use steps::validate;
 use catalog::keys::SequenceState;
 use catalog::temporary::{TemporaryIds, is_temporary};
 use catalog::{Catalog, ConstraintKind, ObjectKey, difference};
-use core_domain::{AuditKind, Feature, Key, Span, Timestamp};
+use core_domain::{AuditKind, Feature, Key, Span, Timestamp, Value};
 use definitions::check_immutable;
 use executor::execution::ExecContext;
 use executor::table_code::TableCode;
@@ -92,6 +94,8 @@ pub struct AtCommit {
     pub audit: Vec<(AuditKind, String)>,
     /// The commit itself stores these.
     pub losses: Vec<Loss>,
+    /// It also writes these records of storage that takes no more provisional writes.
+    pub former_storage: Vec<(Key, Option<Value>)>,
     /// The new catalog names the storage that the session's job has staged.
     pub keeps_staged: bool,
 }
@@ -99,6 +103,7 @@ pub struct AtCommit {
 impl AtCommit {
     pub fn append(&mut self, mut other: AtCommit) {
         self.losses.append(&mut other.losses);
+        self.former_storage.append(&mut other.former_storage);
         self.keeps_staged |= other.keeps_staged;
         self.new_groups.append(&mut other.new_groups);
         self.changed_sequences.append(&mut other.changed_sequences);
@@ -315,9 +320,15 @@ impl SchemaChange {
         if let Some(change) = &self.more.large_objects {
             Box::pin(change.carry_out(ctx)).await?;
         }
+        let ended = if ctx.host.has_feature(Feature::LateSql) {
+            former_storage::records(&ctx.catalog, &self.update, &self.more.conversions)
+        } else {
+            Vec::new()
+        };
         let mut done = carry_out(self.update, &self.more, (backlog, self.staging), ctx).await?;
         done.changed_sequences.extend(moved);
         done.losses.extend(self.loss);
+        done.former_storage = ended;
         Ok(done)
     }
 

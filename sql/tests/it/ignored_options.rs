@@ -130,14 +130,11 @@ async fn pg_terminate_backend_waits_for_as_long_as_it_is_told() {
 async fn what_a_merge_cannot_enforce_is_refused_with_conflict_resolution() {
     let mut c = Database::new().connect().await;
     c.run("create table t (id int primary key, r int4range) with (conflict_resolution = 'last_write_wins')").await;
-    c.run("create table p (id int primary key, r int4range) partition by range (id)").await;
+    c.run("create trigger g before update on t for each row execute function suppress_redundant_updates_trigger()").await;
     for (sql, feature) in [
-        (
-            "create trigger g before update on t for each row execute function suppress_redundant_updates_trigger()",
-            "triggers",
-        ),
-        ("alter table t enable row level security", "row-level security"),
-        ("alter table p attach partition t default", "partitioning"),
+        ("alter table t enable always trigger g", "ENABLE ALWAYS"),
+        ("alter table t enable replica trigger g", "ENABLE REPLICA"),
+        ("create table child () inherits (t)", "inheritance"),
         ("alter table t add exclude using gist (r with &&)", "exclusion constraints"),
     ] {
         let answer = c.run(sql).await;

@@ -307,9 +307,8 @@ impl CatalogChange {
         let was_keyed =
             self.catalog.table(table.oid).is_some_and(|old| old.row_key() != RowKey::Hidden);
         if was_keyed && table.options.iter().any(|(name, _)| name == RESOLUTION) {
-            // Provisional writes on their way have rows of the present form.
-            let what = "rewriting a table with conflict_resolution (RESET it first)";
-            return Err(SqlError::unsupported(what));
+            // An older node could not convert the pending provisional writes.
+            self.require_upgraded("rewrites of tables with conflict_resolution")?;
         }
         let from = table.id;
         table.id = self.allocate_storage(table.database, table.oid)?;

@@ -72,6 +72,7 @@ impl Session {
         };
         let commit = own.private_on(&newest)?.commit()?;
         records::write(&**kv, commit.writes)?;
+        records::write(&**kv, self.txn.at_commit.former_storage.clone())?;
         ddl::undo::record_commit(&**kv, (&newest, &commit.catalog), &self.txn.at_commit.losses)
             .await?;
         Ok(Some(commit.catalog))
