@@ -47,6 +47,8 @@ listed_enum! {
         DotsAreReused,
         /// The transaction that drains a hint does not say so (rule 19).
         DrainedWithoutProgress,
+        /// The merge of a provisional write fires the row's AFTER triggers again.
+        MergesFireTriggers,
         /// A hint that cannot be drained is not waited for (rule 19).
         GapsAreSkipped,
         /// Health leaves out stalled services.

@@ -29,7 +29,7 @@ mod statement;
 use crate::dispatch::{Produced, run_rows, with_values};
 use crate::execution::ExecContext;
 use crate::profile::{Actual, Profile};
-use crate::write::provisional::takes_hints;
+use crate::write::provisional::begins_hints;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use entry::{Entry, Relationship};
@@ -209,7 +209,7 @@ async fn planned_guarantee(
     ctx: &ExecContext,
 ) -> SqlResult<Guarantee> {
     let mut guarantee = Guarantee { asked, ..ctx.txn.statement().guarantee };
-    let is_provisional = asked == ConsistencyLevel::Eventual && takes_hints(planned, &ctx.catalog)?;
+    let is_provisional = asked == ConsistencyLevel::Eventual && begins_hints(planned, &ctx.catalog);
     if planned.plan.writes() && !is_provisional {
         guarantee.served = ConsistencyLevel::Strong;
         guarantee.staleness = Duration::ZERO;

@@ -8,6 +8,7 @@
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
 //!   of published tables: into the change log (logging.rs); for subscriptions (replicated.rs)
+//! provisional writes          which statements (provisional.rs) and triggers (trigger_reach.rs) can make them
 //! large values                outside their rows (large_values.rs); those that a statement reads (needs.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
 //! afterwards (referential.rs) parents exist (parents.rs); children of changed parents follow
@@ -50,6 +51,7 @@ mod routing;
 mod row;
 pub mod single_row;
 pub(crate) mod targets;
+mod trigger_reach;
 mod triggers;
 mod unique;
 pub mod violation;

@@ -300,6 +300,10 @@ impl Effects {
         if !matters || !enforces(writer) {
             return Ok(());
         }
+        // Only a BEFORE trigger gets here: a statement that assigns such a key is not provisional.
+        if writer.ctx.is_provisional {
+            return Err(SqlError::unsupported("a provisional change of a referenced key"));
+        }
         let keys = code.table.key_ordinals();
         let keys_of = |row: &Row| {
             let mut kept = vec![Datum::Null; keys.iter().max().map_or(0, |last| last + 1)];

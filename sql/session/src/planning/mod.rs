@@ -426,6 +426,8 @@ pub(crate) fn versioned(
         recent: RecentPlan::of(&planned, catalog).filter(|_| is_plain),
         since: OnceLock::new(),
         spans: OnceLock::new(),
+        takes_hints: OnceLock::new(),
+        begins_hints: OnceLock::new(),
         planned,
         made_for: PlanKey {
             catalog: version,

@@ -70,6 +70,9 @@ pub struct VersionedPlan {
     pub(crate) partition_locks: Option<Box<PartitionLocks>>,
     /// [`read_spans`](Self::read_spans), of which a partitioned table has many.
     pub(crate) spans: OnceLock<Box<[core_domain::Span]>>,
+    /// Whether a provisional transaction can run it, and whether it makes an eventual one provisional.
+    pub(crate) takes_hints: OnceLock<bool>,
+    pub(crate) begins_hints: OnceLock<bool>,
     /// It may call routines, triggers included.
     pub(crate) calls_routines: bool,
     /// If it is one read by key.
@@ -206,6 +209,8 @@ impl Prepared {
             recent: None,
             since: OnceLock::new(),
             spans: OnceLock::new(),
+            takes_hints: OnceLock::new(),
+            begins_hints: OnceLock::new(),
         }));
         let param_types = Vec::new();
         let (text, kind) = ("".into(), StatementKind::Other);

@@ -2,9 +2,11 @@
 
 use crate::server::Server;
 use crate::session_core::SessionCore;
+use catalog::{Oid, TableDescriptor};
 use core_domain::token::Dot;
-use core_domain::{LeftHint, Timestamp};
+use core_domain::{LeftHint, TableId, Timestamp};
 use sql_error::SqlError;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 #[derive(Default)]
@@ -15,6 +17,10 @@ pub(crate) struct Causality {
     /// How long the statement that is about to begin has waited for these.
     pub(crate) dots_awaited: Duration,
     pub(crate) token_published: Timestamp,
+    /// By table: the storage to which this session has written provisionally.
+    pub(crate) written_storage: BTreeMap<Oid, TableId>,
+    /// By table: when its writes to a former storage were known to be merged.
+    pub(crate) merged_at: BTreeMap<Oid, Timestamp>,
 }
 
 impl Causality {
@@ -45,6 +51,29 @@ impl Causality {
             "They are merged into their tables once the ranges have leaders. Conflicts appear in shanghai.conflicts.",
         ));
         self.note_dot(dot);
+    }
+
+    /// A statement writes provisionally to `tables`.
+    pub(crate) fn note_written<'t>(&mut self, tables: impl Iterator<Item = &'t TableDescriptor>) {
+        self.written_storage.extend(tables.map(|table| (table.oid, table.id)));
+    }
+
+    /// Those of `tables` that have left the storage to which this session has written.
+    pub(crate) fn rewritten<'t>(
+        &self,
+        tables: impl Iterator<Item = &'t TableDescriptor>,
+    ) -> Vec<Oid> {
+        let moved = tables
+            .filter(|table| self.written_storage.get(&table.oid).is_some_and(|id| *id != table.id));
+        moved.map(|table| table.oid).collect()
+    }
+
+    /// An older snapshot of `tables` may lack this session's provisional writes.
+    pub(crate) fn floor_of<'t>(&self, tables: impl Iterator<Item = &'t Oid>) -> Timestamp {
+        if self.merged_at.is_empty() {
+            return Timestamp::ZERO;
+        }
+        tables.filter_map(|oid| self.merged_at.get(oid).copied()).max().unwrap_or_default()
     }
 
     /// The statement shows provisional writes, its own or others'.

@@ -21,8 +21,9 @@ use crate::prepared::{Prepared, VersionedPlan};
 use crate::server::Server;
 use crate::state::Session;
 use crate::state::transaction::Block;
-use catalog::FIRST_NORMAL_OID;
+use catalog::conflict::has_strategy;
 use catalog::temporary::is_temporary;
+use catalog::{FIRST_NORMAL_OID, TableDescriptor};
 use core_domain::time::cluster_micros;
 use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, KvStatements, KvTransaction, ReadAt, ReadWish,
@@ -30,7 +31,6 @@ use core_domain::{
 };
 use datum::Datum;
 use executor::execution::ExecContext;
-use executor::write::provisional::resolves;
 use locks::TableGuards;
 use plan::{Access, Plan};
 use schema_changes::temporary;
@@ -39,6 +39,7 @@ use sql_base::limits::Deadline;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::locks::TableLockMode;
 use tokio::time::Instant;
 
 const CATALOG_PAUSE: Duration = Duration::from_millis(20);
@@ -317,6 +318,23 @@ pub(crate) async fn await_own_hints(session: &mut Session) -> SqlResult<()> {
     awaited
 }
 
+/// Readers see a pending write only in the storage that it names. So a session that has written to the former storage of
+/// a table waits for the merge, and reads the table as of then or later.
+async fn follow_rewrites(session: &mut Session, plan: &VersionedPlan) -> SqlResult<()> {
+    let rewritten = session.causal.rewritten(plan.descriptors());
+    let is_pending = !session.causal.dots.is_empty();
+    if is_pending && !rewritten.is_empty() {
+        await_own_hints(session).await?;
+    }
+    for table in rewritten {
+        session.causal.written_storage.remove(&table);
+        if is_pending {
+            session.causal.merged_at.insert(table, session.causal.seen);
+        }
+    }
+    Ok(())
+}
+
 /// The guarantee that this session asks for when it reads.
 pub(crate) fn read_wish(session: &Session, plan: &VersionedPlan) -> ReadWish {
     // Other statements may read other tables at this snapshot.
@@ -337,6 +355,7 @@ pub(crate) fn read_wish(session: &Session, plan: &VersionedPlan) -> ReadWish {
     };
     let floor = if may_read_temporary { floor.max(session.causal.seen) } else { floor };
     let floor = floor.max(session.txn.locked_at.unwrap_or_default());
+    let floor = floor.max(session.causal.floor_of(plan.tables()));
     let beside = if keeps_snapshot { Timestamp::ZERO } else { session.core.seen_beside() };
     // The transaction has filled its new indexes and checked its new constraints on the newest rows.
     let needs_newest = session.txn.catalog.is_some() && !session.txn.isolation.keeps_snapshot();
@@ -373,11 +392,17 @@ async fn take_snapshot(
     plan: &VersionedPlan,
     chosen: Option<&ChosenLocks>,
 ) -> SqlResult<(Arc<dyn KvTransaction>, Timestamp)> {
+    if !session.causal.written_storage.is_empty() {
+        out_of_line(|| follow_rewrites(session, plan)).await?;
+    }
     let is_raft =
         plan.planned.plan.writes() && !provisional::writes_provisionally(session, &*kv, plan)?;
+    if !is_raft && plan.planned.plan.writes() {
+        session.causal.note_written(plan.changed_tables());
+    }
     if !session.causal.dots.is_empty()
         && (session.effective.consistency != ConsistencyLevel::Eventual
-            || is_raft && plan.meets_hints()?)
+            || is_raft && plan.meets_hints())
     {
         out_of_line(|| await_own_hints(session)).await?;
     }
@@ -541,8 +566,18 @@ impl VersionedPlan {
     }
 
     /// Whether one of its tables takes provisional writes, which leaders do not have yet.
-    fn meets_hints(&self) -> SqlResult<bool> {
-        self.tables().try_fold(false, |meets, table| Ok(meets || resolves(&self.catalog, *table)?))
+    fn meets_hints(&self) -> bool {
+        self.descriptors().any(|table| has_strategy(table, &self.catalog))
+    }
+
+    fn descriptors(&self) -> impl Iterator<Item = &TableDescriptor> {
+        self.tables().filter_map(|oid| self.catalog.table(*oid)).map(Arc::as_ref)
+    }
+
+    fn changed_tables(&self) -> impl Iterator<Item = &TableDescriptor> {
+        let changed =
+            self.shared_tables.iter().filter(|(_, mode)| *mode == TableLockMode::RowExclusive);
+        changed.filter_map(|(oid, _)| self.catalog.table(*oid)).map(Arc::as_ref)
     }
 
     /// Whether it is likely to take more than one request.

@@ -12,7 +12,7 @@ use core_domain::{
     ConsistencyLevel, IsolationLevel, KvError, KvWrites, ReplicationMode, StatementMode, Timestamp,
     TxnOptions,
 };
-use executor::write::provisional::takes_hints;
+use executor::write::provisional::{begins_hints, takes_hints};
 use sql_error::{SqlError, SqlResult};
 use tokio::time::{Instant, timeout_at};
 
@@ -25,12 +25,13 @@ pub(super) fn writes_provisionally(
     kv: &dyn KvWrites,
     plan: &VersionedPlan,
 ) -> SqlResult<bool> {
+    let is_taken = || *plan.takes_hints.get_or_init(|| takes_hints(&plan.planned, &plan.catalog));
     match session.txn.replication {
-        Some(ReplicationMode::Provisional) if !takes_hints(&plan.planned, &plan.catalog)? => {
+        Some(ReplicationMode::Provisional) if !is_taken() => {
             let name = if plan.planned.tag.0 == "MERGE" { "MERGE" } else { "this statement" };
             let what = format!("{name} in a transaction whose writes are provisional");
             Err(SqlError::unsupported(what).with_hint(
-                "Only INSERT, UPDATE and DELETE in tables with conflict_resolution can be provisional, and only INSERT where foreign keys refer to the table.",
+                "Only INSERT, UPDATE and DELETE in tables with conflict_resolution can be provisional, also in triggers. They cannot delete or change a key that foreign keys refer to.",
             ))
         }
         Some(ReplicationMode::Provisional)
@@ -50,7 +51,7 @@ pub(super) fn writes_provisionally(
                 && !session.core.advisory.is_in_use()
                 && !session.core.pending.lock().has_messages()
                 && !kv.may_have_written(&core_domain::Span::all())
-                && takes_hints(&plan.planned, &plan.catalog)?;
+                && *plan.begins_hints.get_or_init(|| begins_hints(&plan.planned, &plan.catalog));
             let mode = match wanted {
                 true => kv.write_provisionally(session.effective.handoff_copies),
                 false => ReplicationMode::Quorum,
