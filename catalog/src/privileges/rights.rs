@@ -244,6 +244,12 @@ impl Rights {
     /// Whether it may read the whole row that is stored under `key`.
     pub fn reads_row(&self, key: &Key, catalog: &Catalog) -> bool {
         let table = key.table().and_then(|id| catalog.table_by_storage(id));
+        self.reads_table(table.map(|table| table.oid), catalog)
+    }
+
+    /// Whether it may read every row of a table. Only an unrestricted role may, if the table is gone.
+    pub fn reads_table(&self, table: Option<Oid>, catalog: &Catalog) -> bool {
+        let table = table.and_then(|oid| catalog.table(oid));
         self.is_unrestricted()
             || table.is_some_and(|table| {
                 self.has(Privileges::CONNECT, Securable::Database(table.database), catalog)

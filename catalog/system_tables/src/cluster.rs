@@ -357,7 +357,7 @@ fn database_of<'a>(key: &Key, catalog: &'a Catalog) -> Option<&'a str> {
 
 fn conflicts(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let rows = context.conflicts.iter().map(|conflict| {
-        let is_readable = context.rights.reads_row(&conflict.key, catalog);
+        let is_readable = conflict.is_readable(&context.rights, catalog);
         let if_readable = |text: &Option<String>| text.clone().filter(|_| is_readable);
         Row::new(table)
             .put("id", &conflict.id)

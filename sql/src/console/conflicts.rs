@@ -157,7 +157,7 @@ async fn conflict_rows(
     catalog: &Catalog,
 ) -> SqlResult<(Vec<ConflictRow>, usize)> {
     let (txn, mut all) = read_conflicts(server).await?;
-    all.retain(|conflict| rights.reads_row(&conflict.key, catalog));
+    all.retain(|conflict| conflict.is_readable(rights, catalog));
     let open_count = all.iter().filter(|conflict| conflict.is_open).count();
     all.sort_by_key(|conflict| (!conflict.is_open, Reverse(conflict.written)));
     let mut rows = Vec::new();

@@ -5,30 +5,39 @@
 //! /system/handoff/written/<row key>                         who wrote the row that was drained there, and when
 //! /system/handoff/conflict/<node>/<incarnation>/<counter>/<n>          what one row met: record.rs
 //! /system/handoff/side/<node>/<incarnation>/<counter>/<n>/<side>       its rows, until it is resolved
+//! /system/handoff/former/<storage id>                       the layout of a storage that has ended: catalog::conflict::former
 //! ```
 //!
 //! Numbers in keys have twenty digits; values are a byte of format version and postcard, those of sides
-//! as the table stores them.
+//! as the table stores them. A side has the columns of the storage that its record's key names.
 //!
-//! `drain.rs` applies provisional writes and `resolve.rs` resolves open conflicts, each in an internal
-//! session.
+//! `drain.rs` applies provisional writes in their order, through `merge.rs`, and `resolve.rs` resolves open conflicts.
+//! Each has an internal session.
 
+mod decide;
 pub(crate) mod drain;
 mod failures;
+mod locks;
+mod mapping;
+mod merge;
 pub(crate) mod record;
 pub(crate) mod resolve;
+mod rows;
 pub(crate) mod service;
 
+use catalog::conflict::former::FORMER_STORAGE;
 use core_domain::record::with_postcard;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TxnOptions, Value,
-    WaitPolicy,
+    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TableId, TxnOptions,
+    Value, WaitPolicy,
 };
-use record::{CONFLICTS, ConflictRecord};
+use parking_lot::Mutex;
+use record::{CONFLICTS, ConflictRecord, read_former};
 use serde::{Deserialize, Serialize};
 use sql_error::{SqlError, SqlResult};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const FORMAT: u8 = 1;
@@ -87,18 +96,25 @@ impl Mark {
     }
 }
 
-/// Forgets marks after a day, and after three months conflicts that nobody has to resolve.
+/// Forgets marks after a day, and after three months closed conflicts and the layouts that no open one needs.
 ///
 /// # Errors
 /// Of the store; the rest is left to the next time.
 async fn forget_old(kv: &dyn KvStore) -> SqlResult<()> {
     let mark_ms = |value: &Value| Ok(Mark::decode(Some(&value[..]))?.map(|mark| mark.written_ms));
+    let needed = Mutex::new(BTreeSet::<TableId>::new());
     let record_ms = |value: &Value| {
         let record = decode::<ConflictRecord>(value)?;
+        needed.lock().extend(record.key.table().filter(|_| record.is_open));
         Ok((!record.is_open).then_some(record.written_ms))
     };
+    let former_ms = |value: &Value| {
+        let former = read_former(Some(&value[..]))?;
+        Ok(former.filter(|own| !needed.lock().contains(&own.id)).map(|own| own.ended_ms))
+    };
     forget(kv, MARKS, MARK_AGE_MAX, mark_ms).await?;
-    forget(kv, CONFLICTS, CONFLICT_AGE_MAX, record_ms).await
+    forget(kv, CONFLICTS, CONFLICT_AGE_MAX, record_ms).await?;
+    forget(kv, FORMER_STORAGE, CONFLICT_AGE_MAX, former_ms).await
 }
 
 /// Page by page, each in a transaction of its own. `written_ms` answers `None` for what has to stay.

@@ -5,16 +5,24 @@
 //! its own: together they may be larger than one value.
 
 use super::{decode, encode};
+use catalog::conflict::former::FormerStorage;
 use core_domain::token::Dot;
-use core_domain::{Hint, HintChange, Key, KvReads, KvWrites, ReadAt, ScanOptions, Span, Value};
+use core_domain::{Hint, Key, KvReads, KvWrites, ReadAt, ScanOptions, Span, Value};
 use datum::{Datum, TypeContext};
 use executor::table_code::TableCode;
 use serde::{Deserialize, Serialize};
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use system_tables::ConflictInfo;
 
 const TEXT_CHARS_MAX: usize = 10_000;
+/// Of a written row that no table can take, so that its text may be the only way to read it. It leaves room for the rest
+/// of the record.
+const STRANDED_TEXT_BYTES_MAX: usize = 2 << 20;
+/// Of a side, which the store takes as one value.
+pub(super) const RECORDED_BYTES_MAX: usize = 5 << 19;
 pub(super) const CONFLICTS: &str = "handoff/conflict/";
 const SIDE_ROWS: &str = "handoff/side/";
 /// Added to the node of a restored conflict, whose id a node of the new cluster could otherwise give out again.
@@ -125,16 +133,27 @@ impl ConflictRecord {
         Self { outcome, is_open: true, reason: Some(reason.to_owned()), ..self }
     }
 
-    pub fn of_no_table(hint: &Hint, change: &HintChange) -> Self {
+    /// Of a row that has no place in a table.
+    pub fn stranded(
+        hint: &Hint,
+        key: &Key,
+        table: String,
+        [before, mut ours]: [Option<String>; 2],
+        reason: &str,
+    ) -> Self {
+        if let Some(text) = ours.as_mut().filter(|text| text.len() > STRANDED_TEXT_BYTES_MAX) {
+            text.truncate(text.floor_char_boundary(STRANDED_TEXT_BYTES_MAX));
+            text.push('…');
+        }
         Self {
-            table: change.key.to_string(),
-            key: change.key.clone(),
+            table,
+            key: key.clone(),
             strategy: "none".to_owned(),
             outcome: "refused".to_owned(),
-            is_open: false,
-            reason: Some("the table was dropped, emptied or rewritten".to_owned()),
-            before: None,
-            ours: change.value.as_ref().map(|value| cut(format!("{value:?}"))),
+            is_open: true,
+            reason: Some(reason.to_owned()),
+            before: before.map(cut),
+            ours,
             theirs: None,
             written_ms: hint.written_ms,
         }
@@ -190,6 +209,11 @@ impl Sides {
         let mut next = || sides.next().flatten();
         Ok(Self { before: next(), ours: next(), theirs: next() })
     }
+}
+
+pub(super) fn read_former(stored: Option<&[u8]>) -> SqlResult<Option<FormerStorage>> {
+    let former = stored.map(|stored| core_domain::record::decode("a former storage", stored));
+    former.transpose().map_err(|error| SqlError::new("XX001", error.to_string()))
 }
 
 /// `id=7 name=carp`
@@ -262,15 +286,25 @@ pub(crate) fn restore(
 pub(crate) async fn conflicts(txn: &dyn KvReads) -> SqlResult<Vec<ConflictInfo>> {
     let prefix = Key::system(CONFLICTS);
     let mut found = Vec::new();
+    let mut former_tables = BTreeMap::new();
     let mut rest = Some(span());
     while let Some(span) = rest {
         let page = txn.scan(&span, ScanOptions::default()).await?;
         for (key, value) in page.rows {
             let record = ConflictRecord::decode(&value)?;
             let path = String::from_utf8_lossy(&key.as_slice()[prefix.len()..]).into_owned();
+            let storage = record.key.table().unwrap_or_default();
+            let former_table = match former_tables.entry(storage) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(unknown) => {
+                    let stored = txn.get(&FormerStorage::key(storage), ReadAt::Snapshot).await?;
+                    *unknown.insert(read_former(stored.as_deref())?.map(|former| former.table))
+                }
+            };
             found.push(ConflictInfo {
                 id: ConflictId::parse(&path)?.to_string(),
                 key: record.key,
+                former_table,
                 table: record.table,
                 strategy: record.strategy,
                 outcome: record.outcome,

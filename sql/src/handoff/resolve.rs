@@ -8,16 +8,22 @@
 //!
 //! Whoever chooses a side has seen both: if the table has a third row by now, only the last two are possible.
 
-use super::drain::{self, RowChange, lock, same, write_rows};
+use super::drain;
+use super::locks::lock;
+use super::mapping::{Mapping, Obstacle, Target, table_of};
 use super::record::{ConflictId, ConflictRecord, Sides, row_text};
+use super::rows::{RowChange, copy_columns, fill_defaults, same, write_rows};
 use catalog::conflict::{Conflict, Verdict, merge_columns};
-use catalog::{Catalog, Oid, Privileges, Resolution, Securable};
-use core_domain::{Key, ReadAt, StatementMode, Timestamp, TxnOptions, Value};
+use catalog::{Catalog, Oid, Privileges, Resolution, Securable, TableDescriptor};
+use core_domain::{Key, KvReads, ReadAt, StatementMode, TableId, Timestamp, TxnOptions, Value};
+use executor::execution::ExecContext;
 use executor::large_values::has_externals;
+use executor::table_code::TableCode;
 use executor::write::Effects;
 use expr::Needs;
 use session::{Server, Session};
 use settings::Actor;
+use sql_base::Row;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 
@@ -59,10 +65,12 @@ pub(crate) async fn resolve_conflict(
     let txn = server.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
     txn.begin_statement(StatementMode::Strong).await?;
     let record = decode(id, txn.get(&id.key(), ReadAt::Snapshot).await?)?;
-    drop(txn);
     let group = record.key.table().map(|table| table.group);
     let catalog = server.catalog.for_login().await?;
-    authorize(&record.key, actor, &catalog)?;
+    let storage = record.key.table().unwrap_or_default();
+    let table = table_of(&*txn, storage, ReadAt::Snapshot, &catalog).await?;
+    drop(txn);
+    authorize(table.as_deref(), actor, &catalog)?;
     if let Some(database) = database
         && let Some(owner) = catalog.databases().find(|known| Some(known.group) == group)
         && owner.oid != database
@@ -80,13 +88,15 @@ pub(crate) async fn resolve_conflict(
 }
 
 /// A resolution shows the row, and may insert, update or delete it.
-fn authorize(row: &Key, actor: Actor, catalog: &Catalog) -> SqlResult<()> {
-    let Some(table) = row.table().and_then(|id| catalog.table_by_storage(id)) else {
+fn authorize(table: Option<&TableDescriptor>, actor: Actor, catalog: &Catalog) -> SqlResult<()> {
+    let Some(table) = table else {
         return actor.rights(0, catalog).require_superuser("close a conflict whose table is gone");
     };
     let (rights, object) = (actor.rights(table.database, catalog), Securable::Relation(table.oid));
     let changes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
-    match rights.reads_row(row, catalog) && rights.privileges(object, catalog).contains(changes) {
+    match rights.reads_table(Some(table.oid), catalog)
+        && rights.privileges(object, catalog).contains(changes)
+    {
         true => Ok(()),
         false => Err(catalog::permission_denied(object, catalog)),
     }
@@ -110,72 +120,123 @@ async fn resolve(
         let message = format!("conflict \"{id}\" is resolved: {}", record.outcome);
         return Err(SqlError::new("55000", message));
     }
-    let catalog = session.catalog().await?;
-    let place = record.key.table();
-    let held = match place.and_then(|place| catalog.table_by_storage(place)) {
-        Some(table) => {
-            let ctx = session
-                .hold_for_writes(&*session.server().shared.codes.get(table, &catalog)?)
-                .await?;
-            // It may have been emptied meanwhile.
-            let table = place.and_then(|place| ctx.catalog.table_by_storage(place)).cloned();
-            table.map(|table| (ctx, table))
+    let (catalog, server) = (session.catalog().await?, session.server().clone());
+    let storage = record.key.table().unwrap_or_default();
+    let mut ctx = None;
+    if choice != Choice::Table || catalog.table_by_storage(storage).is_some() {
+        ctx = hold(session, &*kv, storage, &catalog).await?;
+    }
+    let mut text = None;
+    if let Some(ctx) = ctx {
+        // The table may have been rewritten while this session waited for it.
+        let mapping = Mapping::load(&*kv, storage, &ctx.catalog, &server).await?;
+        match mapping.target {
+            Some(target) => {
+                let sides = Sides::load(&*kv, id, ReadAt::Latest).await?;
+                text = session.lending(apply(&ctx, &target, &record.key, sides, choice)).await?;
+            }
+            None => require_no_change(choice, mapping.obstacle.unwrap_or(Obstacle::Dropped))?,
         }
-        None => None,
-    };
-    let Some((ctx, table)) = held else {
-        if choice != Choice::Table {
-            let message = "the conflict's table was dropped, emptied or rewritten";
-            return Err(SqlError::new("55000", message)
-                .with_hint("Choose 'table' to close the conflict without a change."));
-        }
-        record.close(&*kv, id, outcome)?;
-        session.commit().await?;
+    } else {
+        require_no_change(choice, Obstacle::Unrecorded)?;
+    }
+    record.close(&*kv, id, outcome)?;
+    session.commit().await?;
+    Ok(text)
+}
+
+/// `None` if the table is gone.
+async fn hold(
+    session: &mut Session,
+    kv: &dyn KvReads,
+    storage: TableId,
+    catalog: &Catalog,
+) -> SqlResult<Option<Arc<ExecContext>>> {
+    let Some(table) = table_of(kv, storage, ReadAt::Latest, catalog).await? else {
         return Ok(None);
     };
-    let code = session.server().shared.codes.get(&table, &ctx.catalog)?;
-    let decode = |value: &Option<Value>| value.as_ref().map(|v| code.decode_all(v)).transpose();
-    let sides = Sides::load(&*kv, id, ReadAt::Latest).await?;
-    let (before, ours) = (decode(&sides.before)?, decode(&sides.ours)?);
-    let mut theirs = decode(&sides.theirs)?;
-    let mut now = decode(&lock(&*kv, &record.key).await?.0)?;
+    let code = session.server().shared.codes.get(&table, catalog)?;
+    session.hold_for_writes(&code).await.map(Some)
+}
+
+fn require_no_change(choice: Choice, obstacle: Obstacle) -> SqlResult<()> {
+    if choice == Choice::Table {
+        return Ok(());
+    }
+    Err(SqlError::new("55000", obstacle.reason())
+        .with_hint("Choose 'table' to close the conflict without a change."))
+}
+
+/// Writes the chosen row, and returns its text. `key` and `sides` are as they were recorded.
+async fn apply(
+    ctx: &Arc<ExecContext>,
+    target: &Target,
+    key: &Key,
+    sides: Sides,
+    choice: Choice,
+) -> SqlResult<Option<String>> {
+    let code = target.code.clone();
+    let decode = |side: Option<Value>| target.decode(side.as_ref(), ctx);
+    let mut rows = [decode(sides.before)?, decode(sides.ours)?, decode(sides.theirs)?];
+    let key = target.key(key, rows.iter().flatten().next())?;
+    let stored = lock(&*ctx.txn, &key).await?.0;
+    let mut now = stored.map(|value| code.decode_all(&value)).transpose()?;
     // The record of a very large row has its pointers. Those values exist only while the row has them.
-    if same(&code, theirs.as_ref(), now.as_ref()) {
-        ctx.locked_values().fetch(theirs.as_mut_slice(), Needs::all).await?;
+    if same(&code, rows[2].as_ref(), now.as_ref()) {
+        ctx.locked_values().fetch(rows[2].as_mut_slice(), Needs::all).await?;
     }
     ctx.locked_values().fetch(now.as_mut_slice(), Needs::all).await?;
-    let is_on_record = [&ours, &theirs].iter().any(|row| same(&code, row.as_ref(), now.as_ref()));
-    let row = match choice {
-        Choice::Table => now.clone(),
+    let unknown = target.unknown();
+    if let Some(now) = &now {
+        for row in rows.iter_mut().flatten() {
+            copy_columns(now, row, &unknown);
+        }
+    }
+    let mut row = choose(&code, rows, now.as_ref(), choice, &ctx.catalog)?;
+    match (&mut row, &now) {
+        // A sum must not count them twice.
+        (Some(row), Some(now)) => copy_columns(now, row, &unknown),
+        (Some(row), None) => fill_defaults(ctx, &code, row, &target.unset())?,
+        (None, _) => {}
+    }
+    let text = row.as_ref().map(|row| row_text(&code, row));
+    let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
+    write_rows(ctx, &[&change], Effects::default()).await?;
+    Ok(text)
+}
+
+fn choose(
+    code: &TableCode,
+    [before, ours, theirs]: [Option<Row>; 3],
+    now: Option<&Row>,
+    choice: Choice,
+    catalog: &Catalog,
+) -> SqlResult<Option<Row>> {
+    let is_on_record = [&ours, &theirs].iter().any(|row| same(code, row.as_ref(), now));
+    Ok(match choice {
+        Choice::Table => now.cloned(),
         Choice::Merged => {
-            let resolution = Resolution::of(&code.table)?;
+            let resolution = Resolution::in_force(&code.table, catalog)?;
             let conflict = Conflict {
                 before: before.as_deref(),
                 ours: ours.as_deref(),
-                theirs: now.as_deref(),
+                theirs: now.map(Vec::as_slice),
                 ours_is_later: true,
                 merges: resolution.as_ref().map_or(&[], |known| &known.merges),
             };
             match merge_columns(&conflict)?.fit(&code.table)? {
                 Verdict::Ours => ours,
-                Verdict::Theirs => now.clone(),
+                Verdict::Theirs => now.cloned(),
                 Verdict::Merged(row) => Some(row),
             }
         }
         Choice::Ours if is_on_record => ours,
         Choice::Theirs if is_on_record && !theirs.as_deref().is_some_and(has_externals) => theirs,
         Choice::Ours | Choice::Theirs => {
-            let now = now.map_or("deleted".to_owned(), |row| row_text(&code, &row));
+            let now = now.map_or_else(|| "deleted".to_owned(), |row| row_text(code, row));
             return Err(SqlError::new("55000", "the row has changed since the conflict")
                 .with_detail(format!("It is now: {now}"))
                 .with_hint("Choose 'merged' or 'table', or UPDATE the row first."));
         }
-    };
-    let text = row.as_ref().map(|row| row_text(&code, row));
-    let key = record.key.clone();
-    let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
-    session.lending(write_rows(&ctx, &[&change], Effects::default())).await?;
-    record.close(&*kv, id, outcome)?;
-    session.commit().await?;
-    Ok(text)
+    })
 }

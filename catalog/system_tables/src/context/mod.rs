@@ -282,6 +282,8 @@ pub struct ConflictInfo {
     pub id: String,
     /// The row's.
     pub key: core_domain::Key,
+    /// The table, if it may have left the storage that `key` names.
+    pub former_table: Option<catalog::Oid>,
     pub table: String,
     pub strategy: String,
     /// `ours`, `theirs`, `merged`, `refused`.
@@ -294,4 +296,10 @@ pub struct ConflictInfo {
     pub theirs: Option<String>,
     /// Microseconds since 1970.
     pub written: i64,
+}
+
+impl ConflictInfo {
+    pub fn is_readable(&self, rights: &catalog::Rights, catalog: &catalog::Catalog) -> bool {
+        rights.reads_row(&self.key, catalog) || rights.reads_table(self.former_table, catalog)
+    }
 }
