@@ -1,5 +1,5 @@
 //! Eventual sessions that insert an event and add one to a total. In the end each acknowledged event is there once, and the totals
-//! count the events. Writes to a few shared notes cause conflicts, which must all be resolvable.
+//! count the events, also if a trigger does the adding. Writes to a few shared notes cause conflicts, which must all be resolvable.
 
 use super::drills::await_stall;
 use super::table::{Layout, STRAY_IDS, Table};
@@ -22,6 +22,9 @@ const STRATEGIES: [&str; 5] =
 pub struct Provisional {
     /// Of the notes.
     strategy: String,
+    /// A trigger on the events adds to the total, instead of the client.
+    #[serde(default)]
+    has_trigger: bool,
     layout: Layout,
     holds: Holds,
     #[serde(skip)]
@@ -60,12 +63,14 @@ impl Workload for Provisional {
     const NAME: &'static str = "provisional";
     type Operation = Operation;
 
-    fn choose(dice: &mut Dice, _: &ClusterPlan) -> Option<Self> {
-        let (strategy, layout) = (
-            dice.pick(&STRATEGIES).to_owned(),
-            Layout::choose(dice).plain().untagged().unexpiring(),
-        );
-        Some(Self { strategy, layout, holds: Holds::choose(dice), events: RefCell::default() })
+    fn choose(dice: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
+        let (strategy, layout) =
+            (dice.pick(&STRATEGIES).to_owned(), Layout::choose(dice).untagged().unexpiring());
+        // The previous release refuses a strategy together with partitions or triggers.
+        let is_upgraded = !cluster.starts_on_previous_release;
+        let layout = if is_upgraded { layout } else { layout.plain() };
+        let (holds, has_trigger) = (Holds::choose(dice), is_upgraded && dice.chance(40));
+        Some(Self { strategy, has_trigger, layout, holds, events: RefCell::default() })
     }
 
     fn operation(&self, dice: &mut Dice, _: u64) -> Operation {
@@ -101,12 +106,21 @@ impl Workload for Provisional {
     }
 
     fn setup(&self) -> Vec<String> {
-        vec![format!(
+        let mut setup = vec![format!(
             "ALTER TABLE events SET (conflict_resolution = 'last_write_wins');
              ALTER TABLE totals SET (conflict_resolution = 'merge_columns', merge.n = 'sum');
              ALTER TABLE notes SET (conflict_resolution = '{}')",
             self.strategy
-        )]
+        )];
+        if self.has_trigger {
+            setup.push(format!(
+                "CREATE FUNCTION count_event() RETURNS trigger LANGUAGE plpgsql AS $$
+                   BEGIN UPDATE totals SET n = n + 1 WHERE id = new.total; RETURN NULL; END $$;
+                 CREATE TRIGGER counts AFTER INSERT ON events FOR EACH ROW WHEN (new.id < {STRAY_IDS})
+                   EXECUTE FUNCTION count_event()"
+            ));
+        }
+        setup
     }
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
@@ -236,7 +250,9 @@ impl Provisional {
         let lost_before = session.world.disks_lost.get();
         session.run("BEGIN").await?;
         session.query("INSERT INTO events VALUES ($1, $2)", &[id, total]).await?;
-        session.query("UPDATE totals SET n = n + 1 WHERE id = $1", &[total]).await?;
+        if !self.has_trigger {
+            session.query("UPDATE totals SET n = n + 1 WHERE id = $1", &[total]).await?;
+        }
         let committed = session.run("COMMIT").await;
         let copies =
             committed.as_ref().ok().and_then(copies_of).map(|copies| (copies, lost_before));

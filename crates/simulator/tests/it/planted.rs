@@ -13,6 +13,7 @@ fn features_and_drills_find_planted_bugs() {
         (ALL, "DeletesNeedRoom", "53100 without a write that needs room"),
         ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
         ("replaced_large_value", "ReplacedValuesStay", "is left over"),
+        ("trigger_of_a_provisional_write", "MergesFireTriggers", "to the total"),
         ("holder_misses_a_failover", "LockHorizonStays", "in rule 3"),
         ("leader_fails_after_a_lapse", "LapsesAreNotRecorded", "in rule 3"),
         (ALL, "SlotSurvivesRestore", "is not lost, and misses a new row"),

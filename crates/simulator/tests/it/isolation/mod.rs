@@ -15,6 +15,7 @@ mod failover;
 mod lost_locks;
 mod matrix;
 mod missed_changes;
+mod provisional;
 mod running_commits;
 mod sequence_reserves;
 mod sequences;
