@@ -81,6 +81,9 @@ pub enum KvError {
     /// A [`CommitCheck`](crate::CommitCheck) has failed. Never sent between nodes.
     #[error("could not serialize access {cause}")]
     CheckFailed { cause: String, detail: String },
+    /// The [`WriteGuard`](crate::standby::WriteGuard) has refused the commit. Never sent between nodes.
+    #[error("cannot commit writes, because this cluster is a standby")]
+    ReadOnly,
 }
 
 impl KvError {
@@ -107,6 +110,7 @@ impl KvError {
             | KvError::DiskFull(_)
             | KvError::Corruption(_)
             | KvError::ShuttingDown
+            | KvError::ReadOnly
             | KvError::Internal(_) => false,
         }
     }
@@ -132,6 +136,7 @@ impl KvError {
             KvError::DiskFull(_) => "53100",
             KvError::Corruption(_) => "XX001",
             KvError::ShuttingDown => "57P01",
+            KvError::ReadOnly => "25006",
             KvError::Internal(_) => "XX000",
         }
     }

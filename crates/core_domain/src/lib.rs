@@ -20,6 +20,7 @@
 //! handoff.rs      Hint: provisional writes
 //! dot_set.rs      DotSet: which hints, as runs of counters
 //! prepared.rs     the keys of prepared transactions
+//! standby.rs      which keys are data; WriteGuard, which keeps a standby cluster read-only
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
 //! sorted_map.rs   its map, for keys that mostly ascend
 //! read_set.rs     ReadSet: what a serializable transaction has read, pure
@@ -73,6 +74,7 @@ pub mod scan;
 pub mod scope;
 pub mod services;
 mod sorted_map;
+pub mod standby;
 pub mod time;
 pub mod timeline;
 pub mod token;

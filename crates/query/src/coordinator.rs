@@ -168,6 +168,7 @@ fn start_parts(node: &Arc<LocalNode>, pool: Arc<NodePool>) -> TxnContext {
         commit,
         habits: Default::default(),
         own_rows: Default::default(),
+        write_guard: Default::default(),
     }
 }
 
@@ -242,6 +243,10 @@ impl KvStore for TxnCoordinator {
 
     fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
         self.context.hand_off.get().map(|log| log.clone() as Arc<dyn HandOff>)
+    }
+
+    fn guard_writes(&self, guard: Arc<dyn core_domain::standby::WriteGuard>) {
+        self.context.write_guard.get_or_init(|| guard);
     }
 
     fn decode_pushdowns_with(&self, decoder: core_domain::PushdownDecoder) {

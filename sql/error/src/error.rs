@@ -302,6 +302,7 @@ impl From<KvError> for SqlError {
             | KvError::OverBudget { .. }
             | KvError::HandOffFull { .. }
             | KvError::Unsaved
+            | KvError::ReadOnly
             | KvError::Overwritten
             | KvError::LargerThanDisk(_)
             | KvError::DiskFull(_)

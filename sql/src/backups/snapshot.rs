@@ -4,7 +4,8 @@
 
 use crate::handoff::record;
 use backup::{Chain, Destination, Link, Manifest, Part, Rows};
-use catalog::{Catalog, keys, persistence};
+use catalog::Catalog;
+use core_domain::standby::data_spans;
 use core_domain::{Key, Span, Timestamp, Value};
 use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -16,12 +17,9 @@ const FILES_AT_ONCE: usize = 8;
 
 /// In key order.
 pub(super) fn spans() -> Vec<Span> {
-    let single = [number_blocks::key(), cluster_settings::key()].map(Span::point);
-    let mut spans: Vec<Span> =
-        [persistence::span(), keys::sequences_span(), record::span(), record::sides_span()]
-            .into_iter()
-            .chain(single)
-            .collect();
+    // A standby has its own of these.
+    let others = [record::span(), record::sides_span(), Span::point(cluster_settings::key())];
+    let mut spans: Vec<Span> = data_spans().into_iter().chain(others).collect();
     spans.sort_by(|a, b| a.start.cmp(&b.start));
     spans
 }

@@ -57,6 +57,11 @@ impl JobSchedule<Server> for ExpirySchedule {
         txn: &dyn KvTransaction,
         active: &[Job],
     ) -> SqlResult<Option<Duration>> {
+        // The primary deletes the rows.
+        if server.read_only.is_closed() {
+            self.backlog = Backlog::default();
+            return Ok(None);
+        }
         let has_started = schedule::follow(server, txn, active).await?;
         self.backlog.follow(server, txn, active).await?;
         Ok(has_started.then_some(Duration::ZERO))

@@ -10,6 +10,7 @@ use super::older_writers;
 use super::{position, slots};
 use catalog::feeds::Slot;
 use core_domain::history::{encode_hold, slot_hold_key};
+use core_domain::standby::read_only_key;
 use core_domain::{AuditKind, TableId, Timestamp};
 use session::{Server, SessionCore};
 use sql_base::records;
@@ -63,6 +64,10 @@ async fn register(
 ) -> SqlResult<(Arc<Claim>, TableId, Vec<Slot>)> {
     let (txn, database) = (records::begin(&*server.kv).await?, core.database_oid);
     slots::lock_logs(&*txn).await?;
+    // A cluster that becomes a standby ends its slots under this lock.
+    if records::lock_record::<bool>(&*txn, &read_only_key()).await? == Some(true) {
+        return Err(SqlError::unsupported("a replication slot on a standby cluster"));
+    }
     let (mut others, catalog) = (slots::all(&*txn).await?, server.catalog.refresh().await?);
     others.retain(|other| catalog.database(other.database).is_some());
     if others.iter().any(|other| other.name == name) {

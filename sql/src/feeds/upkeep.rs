@@ -118,7 +118,10 @@ impl Upkeep {
             }
             expire(server, &info.slot.name).await?;
         }
-        let Some(catalog) = server.catalog.known() else { return Ok(()) };
+        // A standby's change logs are copies, which its primary trims.
+        let Some(catalog) = server.catalog.known().filter(|_| !server.read_only.is_closed()) else {
+            return Ok(());
+        };
         let logs: Vec<(Oid, TableId)> =
             catalog.databases().filter_map(|own| Some((own.oid, own.change_log?))).collect();
         for (database, log) in logs {

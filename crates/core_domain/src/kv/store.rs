@@ -11,6 +11,7 @@ use crate::history::{Export, ExportPage};
 use crate::id::{NodeId, RangeId, TxnId};
 use crate::key::{Key, Span};
 use crate::scan::PushdownDecoder;
+use crate::standby::WriteGuard;
 use crate::time::Timestamp;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -59,6 +60,9 @@ pub trait KvStore: TimestampOracle + Counters + ReserveDisk + WaitGraph + RangeA
 
     /// The node's provisional writes, if it takes any.
     fn hand_off(&self) -> Option<Arc<dyn HandOff>>;
+
+    /// From now on this node's commits of data must pass `guard`. The first guard stays.
+    fn guard_writes(&self, guard: Arc<dyn WriteGuard>);
 
     /// From now on this node's ranges apply the pushdowns that scans bring.
     fn decode_pushdowns_with(&self, decoder: PushdownDecoder);

@@ -14,7 +14,8 @@
 
 use crate::commit::phases::{Commit, Failure, Part};
 use core_domain::probes::CodeProbe;
-use core_domain::{CommitCheck, KvResult, Timestamp};
+use core_domain::standby::WriteGuard;
+use core_domain::{CommitCheck, KvResult, Timestamp, TxnId};
 use replication::SYSTEM_RANGE;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -26,6 +27,7 @@ const REFUSALS_MAX: u32 = 2;
 #[derive(Default)]
 pub(crate) struct Checks {
     checks: Vec<Arc<dyn CommitCheck>>,
+    guard: Option<(Arc<dyn WriteGuard>, TxnId)>,
     refusals: AtomicU32,
 }
 
@@ -34,11 +36,20 @@ impl Checks {
         self.checks.push(check);
     }
 
+    pub fn guard_with(&mut self, guard: Arc<dyn WriteGuard>, txn: TxnId) {
+        self.guard = Some((guard, txn));
+    }
+
     pub fn is_empty(&self) -> bool {
         self.checks.is_empty()
     }
 
     pub async fn verify(&self, at: Timestamp) -> KvResult<()> {
+        if let Some((guard, txn)) = &self.guard
+            && !guard.try_verify(*txn)
+        {
+            guard.verify(*txn).await?;
+        }
         for check in &self.checks {
             check.verify(at).await?;
         }

@@ -11,7 +11,7 @@
 //!
 //! When keys move between ranges meanwhile, the choice is made again, unless a prewrite was sent (rule 10).
 
-use super::{deferred_locks, facts, large, provisional};
+use super::{deferred_locks, facts, large, write_guard};
 use crate::commit::checks::Checks;
 use crate::commit::phases::{Commit, Failure, Part, spawn_commit};
 use crate::commit::release::release;
@@ -65,11 +65,12 @@ pub(super) fn new_commit(
 /// The commit of every kind of transaction begins here.
 pub(super) async fn commit_by_kind(transaction: &Transaction) -> KvResult<CommitReceipt> {
     if let Some(copies) = transaction.provisional.get() {
-        return out_of_line(|| provisional::commit_provisionally(transaction, *copies)).await;
+        return out_of_line(|| write_guard::commit_provisionally(transaction, *copies)).await;
     }
     let has_writes = transaction.has_writes();
     if has_writes {
         transaction.ensure_id().await?;
+        write_guard::guard_buffer(transaction);
     }
     // Only the requests that carry writes can take locks, and a large transaction's cannot.
     if deferred_locks::defers_locks(transaction)

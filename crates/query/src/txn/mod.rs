@@ -29,6 +29,7 @@
 //! large.rs            spills writes ahead of the commit
 //! provisional.rs      takes no locks, and commits a hint
 //! prepared.rs         prepares it, or finishes a prepared one
+//! write_guard.rs      keeps it from committing on a standby cluster
 //! commit.rs           chooses the commit protocol
 //! facts.rs            what it reports to a simulation
 //! ```
@@ -60,6 +61,7 @@ mod state;
 mod statement;
 pub(crate) mod transaction;
 mod visible;
+mod write_guard;
 mod writes;
 
 use crate::commit::CommitContext;
@@ -72,8 +74,9 @@ use crate::registry::TxnRegistry;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
 use crate::waits::LockWaits;
+use core_domain::standby::WriteGuard;
 use placement::Snapshots;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The parts of the node that a transaction uses. It is one allocation, so that beginning a transaction clones one pointer.
 pub(crate) struct TxnContext {
@@ -90,4 +93,5 @@ pub(crate) struct TxnContext {
     pub commit: Arc<CommitContext>,
     pub habits: confirmed_reads::Habits,
     pub own_rows: guesses::OwnRows,
+    pub write_guard: OnceLock<Arc<dyn WriteGuard>>,
 }

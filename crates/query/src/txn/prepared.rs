@@ -9,7 +9,7 @@
 //! Between the two there is no version and no write intent, so readers, closed timestamps and garbage collection meet nothing.
 //! The record's row lock lets only one transaction finish it.
 
-use super::{commit, deferred_locks, log_entry};
+use super::{commit, deferred_locks, log_entry, write_guard};
 use crate::commit::parts::VALUE_BYTES_MAX;
 use crate::commit::phases::{Commit, PART_BYTES_MAX};
 use crate::txn::log_entry::PREPARED_LOG_BYTES_MAX;
@@ -58,6 +58,7 @@ pub(super) async fn commit_as_prepared(
         return Err(KvError::Internal(format!("{} cannot be prepared", transaction.id())));
     }
     transaction.ensure_id().await?;
+    write_guard::guard_commit(transaction);
     deferred_locks::take_deferred_locks(transaction).await?;
     lock_written_keys(transaction).await?;
     let (taken, seen) = lock_record(transaction, &name).await?;
@@ -97,6 +98,9 @@ pub(super) async fn commit_as_finisher(
         overflow.push(Write { key, value: None, seen: Some(seen) });
     }
     stored.writes.sort_by(|a, b| a.0.cmp(&b.0));
+    if matches!(verdict, Verdict::Commit) {
+        write_guard::guard_commit(transaction);
+    }
     let (remainder, rows) = match verdict {
         Verdict::Commit => (None, stored.writes),
         // For `txid_status`: the transaction's status record is that of the commit that prepared it.

@@ -37,6 +37,10 @@ impl ConnectionInfo for Facts {
         self.server.started_at
     }
 
+    fn is_in_recovery(&self) -> bool {
+        self.server.read_only.is_closed()
+    }
+
     fn client_address(&self) -> Option<String> {
         self.core.peer.map(|peer| peer.ip().to_string())
     }

@@ -78,6 +78,7 @@ impl Facts {
         match (setting, self.in_block) {
             (at::TRANSACTION_ISOLATION, _) => self.txn.options().isolation.as_str().to_owned(),
             (_, true) => settings.get(at::TRANSACTION_READ_ONLY).to_string(),
+            (_, false) if settings.effective().is_standby => "on".to_owned(),
             (_, false) => settings.get(at::DEFAULT_READ_ONLY).to_string(),
         }
     }

@@ -28,6 +28,7 @@
 //! copies.rs             announces the copies of rewritten tables, so that those rules cover them
 //! plan_cache.rs         prepared statements by their text
 //! provisional.rs        lists the provisional writes that wait
+//! read_only.rs          whether the cluster is a standby, and the gate for its commits
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
 //! sequence_reserves.rs  keeps this node's reserves of sequence values filled
@@ -69,6 +70,7 @@ pub mod peers;
 mod placement;
 pub(crate) mod plan_cache;
 mod provisional;
+pub mod read_only;
 mod registry;
 mod repair;
 pub mod sequence_reserves;
@@ -114,6 +116,7 @@ use parking_lot::Mutex;
 use peers::Signal;
 use plan::optimize::Optimizer;
 use plan_cache::PlanCache;
+use read_only::ReadOnlyGate;
 use registry::SessionRegistry;
 use services::Services;
 use settings::system::{NodeSettings, SystemSettings};
@@ -302,6 +305,7 @@ pub struct Server {
     pub kv: Arc<dyn KvStore>,
     pub config: ServerConfig,
     pub catalog: Arc<CatalogCache>,
+    pub read_only: Arc<ReadOnlyGate>,
     oids: OidBlock,
     pub(crate) plans: PlanCache<Arc<Prepared>>,
     /// By texts whose literals are lifted; `None`: such a text does not mean the same.
@@ -397,6 +401,7 @@ impl Server {
         );
         let server = Arc::new(Self {
             catalog,
+            read_only: ReadOnlyGate::install(&kv),
             oids: OidBlock::default(),
             custody: custody::Custody::new(),
             plans: PlanCache::new(config.plan_cache_entries_max),

@@ -47,6 +47,10 @@ impl Server {
 
     /// Drains one batch, unless another transaction is doing so. Returns the state of the queue before that.
     pub async fn drain_vector_queue(&self, index: Oid) -> SqlResult<QueueState> {
+        // The primary drains it.
+        if self.read_only.is_closed() {
+            return Ok(QueueState::Empty);
+        }
         let txn = records::begin(&*self.kv).await?;
         let Some((code, id)) = self.table_of_index(index).await? else {
             return Ok(QueueState::Empty);

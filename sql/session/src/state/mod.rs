@@ -119,6 +119,9 @@ impl Session {
         if server.is_upgrading() {
             core.settings.lock().set_upgrading(true);
         }
+        if server.read_only.is_closed() {
+            core.settings.lock().set_standby(true);
+        }
         let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
         Self {
             server,
@@ -442,6 +445,11 @@ impl Session {
             let system = self.server.settings.current();
             self.system_version = system.cluster().version;
             self.core.settings.lock().follow(system);
+            self.renew_effective();
+        }
+        let is_standby = self.server.read_only.is_closed();
+        if self.effective.is_standby != is_standby && self.txn.block == Block::None {
+            self.core.settings.lock().set_standby(is_standby);
             self.renew_effective();
         }
         if self.effective.types.is_upgrading && !self.server.is_upgrading() {

@@ -44,6 +44,7 @@ impl Transaction {
             self.isolation = isolation;
         }
         if let Some(read_only) = modes.read_only {
+            let read_only = read_only || core.effective().is_standby;
             let too_late = self.snapshot_catalog.is_some()
                 || self.as_of.is_some()
                 || self.kv.as_ref().is_some_and(|kv| kv.options().read_only);

@@ -107,7 +107,10 @@ pub struct Effective {
     pub idle_timeout: Option<Duration>,
     pub idle_in_transaction_timeout: Option<Duration>,
     pub default_isolation: IsolationLevel,
+    /// By `default_transaction_read_only`, or because the cluster is a standby.
     pub default_read_only: bool,
+    /// `in_hot_standby`.
+    pub is_standby: bool,
     pub row_security: bool,
     /// `session_replication_role` is `replica`.
     pub is_replica: bool,
@@ -220,6 +223,7 @@ impl Settings {
                 idle_in_transaction_timeout: None,
                 default_isolation: IsolationLevel::ReadCommitted,
                 default_read_only: false,
+                is_standby: false,
                 row_security: true,
                 is_replica: false,
                 slow_statement: None,
@@ -249,6 +253,14 @@ impl Settings {
     /// Says whether the cluster version is below that of this release.
     pub fn set_upgrading(&mut self, is_upgrading: bool) {
         self.is_upgrading = is_upgrading;
+        self.recompute();
+    }
+
+    /// Says whether the cluster is read-only.
+    pub fn set_standby(&mut self, is_standby: bool) {
+        if let Some(at) = known!("in_hot_standby") {
+            self.publish(at, if is_standby { "on" } else { "off" });
+        }
         self.recompute();
     }
 
@@ -598,6 +610,7 @@ impl Settings {
         let number = |at: Option<usize>| at.and_then(|at| text(at).parse::<f64>().ok());
         let parallel_workers =
             number(known!("max_parallel_workers_per_gather")).map_or(0, |count| count as usize);
+        let is_standby = known!("in_hot_standby").is_some_and(|at| text(at) == "on");
         self.effective = Arc::new(Effective {
             types,
             client_encoding: known!("client_encoding")
@@ -660,7 +673,8 @@ impl Settings {
             idle_in_transaction_timeout: known!("idle_in_transaction_session_timeout")
                 .and_then(timeout),
             default_isolation: domain::isolation(text(at::DEFAULT_ISOLATION)),
-            default_read_only: text(at::DEFAULT_READ_ONLY) == "on",
+            default_read_only: is_standby || text(at::DEFAULT_READ_ONLY) == "on",
+            is_standby,
             row_security: known!("row_security").is_none_or(|at| text(at) == "on"),
             is_replica: known!("session_replication_role").is_some_and(|at| text(at) == "replica"),
             slow_statement: number(known!("log_min_duration_statement"))
