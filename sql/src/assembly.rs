@@ -7,6 +7,7 @@ use crate::change_jobs::{ChangeJob, IndexJob};
 use crate::expiry::{ExpiryJob, ExpirySchedule};
 use crate::feeds::{Feeds, upkeep};
 use crate::handoff::service::Merges;
+use crate::standby::{StandbyJob, Standbys, status};
 use crate::subscriptions::SubscriptionJob;
 use crate::subscriptions::statements::Subscriptions;
 use crate::undo::UndoSchedule;
@@ -25,6 +26,7 @@ static JOB_KINDS: Kinds<Server> = Kinds {
     change: &ChangeJob,
     expiry: &ExpiryJob,
     subscription: &SubscriptionJob,
+    standby: &StandbyJob,
 };
 
 /// Starts the SQL layer of one node. Jobs wait for [`Server::start_jobs`], or for the first statement that creates one.
@@ -34,10 +36,12 @@ pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
     services.backups.register(Box::new(Backups::default()));
     services.feeds.register(Box::new(Feeds::default()));
     services.subscriptions.register(Box::new(Subscriptions));
+    services.standbys.register(Box::new(Standbys::default()));
     services.hand_off.register(Box::new(Merges));
     services.job_tasks.push(job_runner);
     services.job_tasks.push(slot_upkeep);
     services.job_tasks.push(session::server::sequence_reserves::upkeep);
+    services.job_tasks.push(standby_watch);
     Server::new(kv, config, &optimizer::CostBased, services)
 }
 
@@ -49,6 +53,11 @@ fn job_runner(server: &Arc<Server>) -> BoxFuture<'static, ()> {
         Box::new(UndoSchedule::default()),
     ];
     Box::pin(Service::Jobs.task(move |tracker| run_jobs(server, &JOB_KINDS, schedules, tracker)))
+}
+
+fn standby_watch(server: &Arc<Server>) -> BoxFuture<'static, ()> {
+    let server = Arc::downgrade(server);
+    Box::pin(Service::ClusterMetadata.task(move |tracker| status::watch(server, tracker)))
 }
 
 fn slot_upkeep(server: &Arc<Server>) -> BoxFuture<'static, ()> {

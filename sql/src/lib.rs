@@ -7,6 +7,7 @@
 //! assembly.rs     puts a server together
 //! console/        what the dashboard shows and does
 //! backups/        backup and restore, as jobs
+//! standby/        follows another cluster, and takes its place
 //! subscriptions/  applies the streams of other servers, as jobs
 //! feeds/          replication slots and their streams
 //! undo.rs         lets go of dropped tables when their time is over
@@ -24,6 +25,7 @@ pub mod console;
 mod expiry;
 mod feeds;
 mod handoff;
+mod standby;
 mod subscriptions;
 mod undo;
 
@@ -56,5 +58,6 @@ pub use sql_base::cpu::{release_worker, supervised};
 pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_error::{Notice, Severity, SqlError, SqlResult};
+pub use standby::status::{StandbyStatus, standby_status};
 pub use system_tables::{KeyUsage, TlsInfo};
 pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

@@ -244,6 +244,10 @@ fn samples(node: &Node) -> Vec<Metric> {
     metrics.extend(machine(node));
     metrics.extend(services(&Services::of(node)));
     metrics.extend(feeds(&sql::feed_statuses(server)));
+    metrics.extend(sql::standby_status(server).and_then(|standby| standby.lag).map(|lag| {
+        let help = "The age of a standby cluster's data, including its delay.";
+        Metric::gauge("shanghai_standby_lag_seconds", help, lag.as_secs_f64())
+    }));
     metrics.extend(statements.chain(waits).chain(waited));
     metrics.extend(conflicts.into_iter().map(|(strategy, count)| {
         let help = "Conflicts of provisional writes that this node has put on record.";

@@ -55,6 +55,8 @@ pub enum Feature {
     LockRecovery,
     /// Appends that name their lease, and early elections.
     ShortLeases,
+    /// The records and the job of a standby cluster, and the gate that keeps it read-only.
+    Standbys,
     /// Sessions that move between nodes, and requests that abort a transaction.
     Proxies,
     /// Jobs of online schema changes, and the questions about their progress and disk space.
@@ -83,6 +85,7 @@ impl Feature {
             | Self::LockRecovery
             | Self::ShortLeases
             | Self::Proxies
+            | Self::Standbys
             | Self::SchemaChangeJobs
             | Self::Undrop
             | Self::UnloggedWrites
@@ -103,6 +106,7 @@ impl fmt::Display for Feature {
             Self::FencedSplits => "splits of one generation",
             Self::LockRecovery => "locks that outlive their leader",
             Self::ShortLeases => "short leases",
+            Self::Standbys => "standby clusters",
             Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
             Self::SequenceReserves => "reserves of sequences",

@@ -10,7 +10,7 @@ mod objects;
 
 pub use commands::{
     Administration, AdvisoryKey, AdvisoryLocking, NotifyChannels, ReplicationCall, SequenceAccess,
-    StatisticsReset,
+    StandbyCall, StatisticsReset,
 };
 pub use connection::{ConnectionInfo, TransactionInfo};
 pub use objects::{

@@ -39,5 +39,5 @@ pub use run::{JobKind, Kinds, PATIENCE, Run, persistently};
 pub use runner::{JobSchedule, TAKEOVER_TIMEOUT, run_jobs};
 pub use task::{
     BackupTask, ChangeStatement, ChangeTask, Checkpoint, ExpiryTask, Goal, IndexTask, RestoreTask,
-    SubscriptionTask, Task,
+    StandbyTask, SubscriptionTask, Task,
 };

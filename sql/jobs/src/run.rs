@@ -5,7 +5,7 @@ use crate::job::{Failure, Job, Progress, Status, cancelled};
 use crate::pacer::Pacer;
 use crate::store;
 use crate::task::{
-    BackupTask, ChangeTask, ExpiryTask, IndexTask, RestoreTask, SubscriptionTask, Task,
+    BackupTask, ChangeTask, ExpiryTask, IndexTask, RestoreTask, StandbyTask, SubscriptionTask, Task,
 };
 use async_trait::async_trait;
 use backup::Pace;
@@ -298,6 +298,7 @@ pub struct Kinds<H: 'static> {
     pub change: &'static dyn JobKind<H, ChangeTask>,
     pub expiry: &'static dyn JobKind<H, ExpiryTask>,
     pub subscription: &'static dyn JobKind<H, SubscriptionTask>,
+    pub standby: &'static dyn JobKind<H, StandbyTask>,
 }
 
 impl<H: JobHost> Kinds<H> {
@@ -309,6 +310,7 @@ impl<H: JobHost> Kinds<H> {
             Task::Change(task) => self.change.carry_out(task, run).await,
             Task::Expiry(task) => self.expiry.carry_out(task, run).await,
             Task::Subscription(task) => self.subscription.carry_out(task, run).await,
+            Task::Standby(task) => self.standby.carry_out(task, run).await,
         }
     }
 
@@ -326,6 +328,7 @@ impl<H: JobHost> Kinds<H> {
             Task::Change(task) => self.change.clean_up(task, run, txn, error).await,
             Task::Expiry(task) => self.expiry.clean_up(task, run, txn, error).await,
             Task::Subscription(task) => self.subscription.clean_up(task, run, txn, error).await,
+            Task::Standby(task) => self.standby.clean_up(task, run, txn, error).await,
         }
     }
 }

@@ -86,6 +86,7 @@ fn limited_as(task: &Task, is_scheduled: bool) -> &'static str {
         Task::Restore(_) => "restores",
         Task::Expiry(_) => "deletions of expired rows",
         Task::Subscription(_) => "subscriptions",
+        Task::Standby(_) => "standbys",
         Task::Index(_) | Task::Change(_) => "schema changes",
     }
 }

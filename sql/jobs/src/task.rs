@@ -19,6 +19,8 @@ pub enum Task {
     Subscription(SubscriptionTask),
     /// Needs cluster version 9.
     Change(ChangeTask),
+    /// Needs cluster version 9.
+    Standby(StandbyTask),
 }
 
 impl Task {
@@ -29,6 +31,7 @@ impl Task {
             Self::Expiry(_) => "expiry",
             Self::Index(index) => index.kind(),
             Self::Subscription(_) => "subscription",
+            Self::Standby(_) => "standby",
             Self::Change(change) if change.creates_index => "create index",
             Self::Change(_) => "schema change",
         }
@@ -41,6 +44,7 @@ impl Task {
             Self::Expiry(_) => Service::Expiry,
             Self::Index(_) | Self::Change(_) => Service::IndexBuilds,
             Self::Subscription(_) => Service::Subscriptions,
+            Self::Standby(_) => Service::Standby,
         }
     }
 
@@ -49,7 +53,11 @@ impl Task {
         match self {
             Self::Backup(backup) => backup.finished.map(|link| link.end),
             Self::Restore(restore) => Some(restore.at),
-            Self::Index(_) | Self::Subscription(_) | Self::Expiry(_) | Self::Change(_) => None,
+            Self::Index(_)
+            | Self::Subscription(_)
+            | Self::Standby(_)
+            | Self::Expiry(_)
+            | Self::Change(_) => None,
         }
     }
 
@@ -67,6 +75,7 @@ impl Task {
             Self::Restore(_)
             | Self::Index(_)
             | Self::Subscription(_)
+            | Self::Standby(_)
             | Self::Expiry(_)
             | Self::Change(_) => None,
         }
@@ -184,6 +193,10 @@ pub struct Checkpoint {
 pub struct ExpiryTask {
     pub table: Oid,
 }
+
+/// The position is in the record of the standby, which outlives its jobs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct StandbyTask {}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SubscriptionTask {

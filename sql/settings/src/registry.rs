@@ -700,7 +700,7 @@ const OWN: &[Spec] = &[
         "backup_gc_wait_max",
         "90000000",
         Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
-        "Sets how long garbage collection waits for the next incremental backup.",
+        "Sets how long garbage collection waits for the next incremental backup, or for a standby.",
     ),
     node(
         "slot_lag_max",

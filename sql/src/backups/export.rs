@@ -407,19 +407,24 @@ impl Backup<'_> {
 
 /// The keys of all permanent tables. An increment needs the last versions of those that were dropped since its start.
 async fn table_spans(kv: &dyn KvStore, link: Link) -> SqlResult<Vec<Span>> {
+    let at = if link.is_full() { link.end } else { link.start };
+    Ok(tables_without(unreadable::dropped_at(kv, at).await?))
+}
+
+/// The keys of all permanent tables that are in none of `holes`, in key order.
+pub(crate) fn tables_without(mut holes: Vec<Span>) -> Vec<Span> {
     let (mut spans, mut start) = (Vec::new(), Key::from(vec![TABLE_PREFIX]));
     let end = Key::group_start(catalog::temporary::FIRST_TEMPORARY_GROUP);
-    for dropped in
-        unreadable::dropped_at(kv, if link.is_full() { link.end } else { link.start }).await?
-    {
-        if dropped.start >= end {
+    holes.sort_by(|a, b| a.start.cmp(&b.start));
+    for hole in holes {
+        if hole.start >= end {
             break;
         }
-        if start < dropped.start {
-            spans.push(Span::new(start.clone(), dropped.start));
+        if start < hole.start {
+            spans.push(Span::new(start.clone(), hole.start));
         }
-        start = start.max(dropped.end);
+        start = start.max(hole.end);
     }
     spans.push(Span::new(start, end));
-    Ok(spans)
+    spans
 }

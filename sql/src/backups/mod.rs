@@ -22,6 +22,9 @@ mod snapshot;
 mod statements;
 mod unreadable;
 
+pub(crate) use export::tables_without;
+pub(crate) use unreadable::dropped_at;
+
 use async_trait::async_trait;
 use backup::VERIFY_HINT;
 use chains::Chains;

@@ -103,7 +103,7 @@ async fn read_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Arc<dyn KvTransac
 ///
 /// # Errors
 /// 72000 if garbage collection has passed `at`.
-pub(super) async fn dropped_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Vec<Span>> {
+pub(crate) async fn dropped_at(kv: &dyn KvStore, at: Timestamp) -> SqlResult<Vec<Span>> {
     let (txn, mut spans) = (read_at(kv, at).await?, Vec::new());
     for rows in [dropped_rows(), kept_rows()] {
         for (key, value) in records::scan(&*txn, rows).await? {

@@ -17,7 +17,33 @@ pub(super) fn causes(node: &Node) -> Vec<Cause> {
     causes.extend(node.rivals.clashes().iter().map(clash_cause));
     causes.extend(clock_cause(node));
     causes.extend(decommission_causes(node));
+    causes.extend(standby_cause(node));
     causes
+}
+
+/// The message has no numbers, so that those of all nodes are shown as one.
+fn standby_cause(node: &Node) -> Option<Cause> {
+    let standby = sql::standby_status(&node.server)?;
+    let lag_max = node.server.system_settings().borrow().duration("health_stall_max");
+    let (kind, message, advice) = match standby.status {
+        "lost" => (
+            "standby_lost",
+            "this standby can no longer follow its primary",
+            "shanghai.standby_status() tells why. Make a new, empty cluster the standby.",
+        ),
+        "fenced" => (
+            "standby_fenced",
+            "this cluster is fenced, and follows no primary",
+            "Finish the switch, and call shanghai.standby_follow() here.",
+        ),
+        _ if standby.lag? > standby.delay + lag_max => (
+            "standby_lagging",
+            "this standby is behind its primary by more than health_stall_max",
+            "Read shanghai.standby_status(), and check the primary and the network.",
+        ),
+        _ => return None,
+    };
+    Some(Cause::new(kind, message.to_owned(), advice))
 }
 
 /// `clock_offset`, if the machine's clock is too far from cluster time.

@@ -1,7 +1,8 @@
-//! Holds keep versions for the next incremental backup, a replication slot or a schema change (`core_domain::history`).
+//! Holds keep versions for the next incremental backup, a replication slot, a standby or a schema change (`core_domain::history`).
 
 use crate::gc::collector::GarbageCollector;
 use core_domain::history::{decode_hold, holds, job_holds, slot_hold_key};
+use core_domain::standby::standby_hold_key;
 use core_domain::{
     IsolationLevel, Key, KvReads, KvResult, KvTransaction, LockMode, ScanOptions, Span,
     StatementMode, Timestamp, TxnOptions, WaitPolicy,
@@ -50,6 +51,10 @@ impl GarbageCollector {
         for hold in expired {
             if slots.contains(&hold) {
                 tracing::warn!(%hold, "a replication slot is lost, because it lags and a disk is nearly full");
+                continue;
+            }
+            if Span::prefix(standby_hold_key("")).contains(&hold) {
+                tracing::warn!(%hold, "a standby cluster is lost, because backup_gc_wait_max has passed or a disk is nearly full");
                 continue;
             }
             if job_holds().contains(&hold) {

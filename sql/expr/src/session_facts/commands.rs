@@ -157,4 +157,23 @@ pub enum ReplicationCall<'a> {
     PublishedTables(Vec<&'a str>),
     IsPublishable(u32),
     IdentityIndex(u32),
+    Standby(StandbyCall<'a>),
+}
+
+/// A call of a function about standby clusters.
+#[derive(Clone, Copy, Debug)]
+pub enum StandbyCall<'a> {
+    Follow {
+        connection: &'a str,
+        delay: std::time::Duration,
+        discards_writes: bool,
+    },
+    Promote,
+    /// With the id of the standby's cluster.
+    Forget(&'a str),
+    Status,
+    /// `pg_last_xact_replay_timestamp`.
+    ReplayTime,
+    /// A request of a standby to its primary.
+    Exchange(&'a str),
 }

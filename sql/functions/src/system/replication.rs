@@ -1,8 +1,9 @@
-//! The functions of logical replication (manual, 9.28.6). The session carries them out.
+//! The functions of logical replication (manual, 9.28.6) and of standby clusters. The session carries them out.
 
-use crate::args::{oid, text};
+use crate::args::{interval, oid, text};
 use datum::Datum;
 use expr::registry::Registry;
+use expr::session_facts::StandbyCall;
 use expr::{EvalResult, Invocation, ReplicationCall, Result, SetKernel, Volatility};
 use sql_error::{SqlError, sqlstate};
 
@@ -21,7 +22,7 @@ pub(crate) fn register(r: &mut Registry) {
     for signature in ["pg_current_wal_flush_lsn() pg_lsn", "pg_current_wal_insert_lsn() pg_lsn"] {
         r.strict(signature, |_, call| value(ReplicationCall::CurrentPosition, call));
     }
-    // No node is a standby.
+    // A standby cluster has no position in a log.
     for signature in ["pg_last_wal_receive_lsn() pg_lsn", "pg_last_wal_replay_lsn() pg_lsn"] {
         r.strict(signature, |_, _| Ok(Datum::Null));
     }
@@ -44,7 +45,41 @@ pub(crate) fn register(r: &mut Registry) {
             )
         });
     }
+    register_standbys(r);
     register_slots(r);
+}
+
+fn register_standbys(r: &mut Registry) {
+    r.strict(
+        "standby_follow(connection text, delay interval=0, discard_writes bool=false) void",
+        |args, call| {
+            let delay = interval(args, 1)?;
+            let micros = u64::try_from(delay.span_micros()).ok().filter(|_| !delay.is_infinite());
+            let delay = micros.map(std::time::Duration::from_micros).ok_or_else(|| {
+                SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "the delay is out of range")
+            })?;
+            let (connection, discards_writes) = (text(args, 0)?, is_true(args, 2));
+            standby(StandbyCall::Follow { connection, delay, discards_writes }, call)
+        },
+    );
+    r.strict("standby_promote() timestamptz", |_, call| standby(StandbyCall::Promote, call));
+    r.strict("standby_forget(text) void", |args, call| {
+        standby(StandbyCall::Forget(text(args, 0)?), call)
+    });
+    r.strict("standby_exchange(text) text", |args, call| {
+        standby(StandbyCall::Exchange(text(args, 0)?), call)
+    });
+    r.strict("pg_last_xact_replay_timestamp() timestamptz", |_, call| {
+        standby(StandbyCall::ReplayTime, call)
+    });
+    let columns = "status text, peer text, applied timestamptz, lag interval, error text";
+    r.set_of("standby_status() record", columns, |_, call| {
+        call.ctx.facts.administration().replication(ReplicationCall::Standby(StandbyCall::Status))
+    });
+}
+
+fn standby(request: StandbyCall<'_>, call: &Invocation<'_>) -> EvalResult {
+    value(ReplicationCall::Standby(request), call)
 }
 
 fn register_slots(r: &mut Registry) {

@@ -89,6 +89,8 @@ pub(super) fn learn_template(session: &mut Session, sql: &str, planned: &Prepare
     if !matches!(plan.planned.plan, Plan::Oltp(_) | Plan::Query(_) | Plan::Write(_))
         || plan.planned.depends_on_literals
         || needs_integers(&plan)
+        // A template would show the text as it was sent, with its password.
+        || planned.public_text != planned.text
     {
         return;
     }

@@ -124,6 +124,12 @@ pub(crate) struct PlanKey {
     pub version: datum::PgVersion,
 }
 
+/// Its first argument is a connection string.
+fn calls_standby_follow(text: &str) -> bool {
+    const NAME: &[u8] = b"standby_follow";
+    text.as_bytes().windows(NAME.len()).any(|word| word.eq_ignore_ascii_case(NAME))
+}
+
 impl Prepared {
     /// Whether its notices are to be sent while it runs.
     pub fn reports_progress(&self) -> bool {
@@ -142,6 +148,7 @@ impl Prepared {
         let may_have_password = plan.planned.tag.0.ends_with(" ROLE")
             // A user may try to put credentials into a backup's URL, or into the settings of logins.
             || matches!(plan.planned.plan, Plan::Job(_))
+            || calls_standby_follow(&text)
             || (plan.planned.tag.0 == "ALTER SYSTEM" && ["backup_destination", "login_"].iter().any(|name| text.to_ascii_lowercase().contains(name)));
         Self {
             public_text: if may_have_password { &parsed.fingerprint.text } else { &text }.clone(),

@@ -103,6 +103,12 @@ pub enum Question {
     /// Each span with a limit. Answered by the node's id and the bytes that it holds of them, if it has no room for as many
     /// more. Needs cluster version 9.
     RoomForCopies(Vec<(Span, u64)>),
+    /// The cluster has become read-only or writable. Answered by the number of provisional transactions that wait on the
+    /// node. Needs cluster version 9.
+    ReadOnly {
+        is_read_only: bool,
+        since: core_domain::Timestamp,
+    },
 }
 
 /// The nodes that did not answer, and why.
@@ -264,6 +270,10 @@ impl Server {
             Question::Claim { session, by } => encode(&self.answer_claim(session, by)),
             Question::Changes => encode(&self.changes()),
             Question::RoomForCopies(spans) => encode(&self.lack_of_room(&spans)),
+            Question::ReadOnly { is_read_only, since } => {
+                self.read_only.hear(is_read_only, since);
+                encode(&self.provisional_counts().0)
+            }
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),

@@ -10,6 +10,7 @@ use core_domain::token::Dot;
 use core_domain::{KvStore, KvTransaction, Timestamp};
 use datum::Lsn;
 use executor::execution::ExecContext;
+use expr::session_facts::StandbyCall;
 use futures::future::BoxFuture;
 use plan::{DdlPlan, Tag};
 use schema_changes::restore::Selection;
@@ -26,6 +27,7 @@ pub struct Services {
     pub backups: Registered<dyn BackupService>,
     pub feeds: Registered<dyn FeedService>,
     pub subscriptions: Registered<dyn SubscriptionService>,
+    pub standbys: Registered<dyn StandbyService>,
     pub hand_off: Registered<dyn HandOffService>,
     /// The background tasks that [`Server::start_jobs`] spawns, in this order.
     pub job_tasks: Vec<fn(&Arc<Server>) -> BoxFuture<'static, ()>>,
@@ -101,6 +103,17 @@ pub trait SubscriptionService: Send + Sync {
         txn: &dyn KvTransaction,
         subscription: Oid,
     ) -> SqlResult<Vec<SubscribedTable>>;
+}
+
+/// Standby clusters. The session has checked that `user` may make the call.
+#[async_trait]
+pub trait StandbyService: Any + Send + Sync {
+    async fn call(
+        &self,
+        server: &Arc<Server>,
+        user: &str,
+        call: StandbyCall<'_>,
+    ) -> SqlResult<Vec<Row>>;
 }
 
 /// Replication slots, and positions in the change log.

@@ -29,6 +29,7 @@ impl Session {
     /// Several statements of one simple query, or a pipeline until Sync, are one transaction.
     /// Idempotent; nothing in a transaction block.
     pub fn begin_implicit(&mut self) {
+        self.follow_system_settings();
         if self.txn.block == Block::None {
             self.start_transaction(cluster_micros());
             self.txn.block = Block::Implicit;

@@ -7,6 +7,7 @@ mod migrate;
 mod prepared;
 mod publisher;
 mod slots;
+mod standby;
 mod subscriber;
 
 use crate::{binary, file};

@@ -31,7 +31,14 @@ use syntax::Result;
 use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, ObjectName, OrderItem, Pos};
 
 /// Functions that are found in the schema `shanghai` too.
-const OWN_FUNCTIONS: [&str; 1] = ["resolve_conflict"];
+const OWN_FUNCTIONS: &[&str] = &[
+    "resolve_conflict",
+    "standby_exchange",
+    "standby_follow",
+    "standby_forget",
+    "standby_promote",
+    "standby_status",
+];
 
 /// The built-in functions that may be qualified with that schema.
 const OF_INFORMATION_SCHEMA: [&str; 9] = [
