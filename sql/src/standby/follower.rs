@@ -11,6 +11,7 @@
 
 use super::batch::Batch;
 use super::protocol::{Interval, Link, Pages, Request};
+use super::rejoin;
 use super::state::{Following, Identity, Moment, Position, State};
 use crate::backups::tables_without;
 use async_trait::async_trait;
@@ -89,7 +90,9 @@ pub(super) async fn step(
         Position::Copying { at, from } => {
             copy(server, link, following, *at, from, tracker).await.map(|()| false)
         }
-        Position::Rewinding { .. } => Err(SqlError::unsupported("rewinding a cluster")),
+        Position::Rewinding { to, then } => {
+            rejoin::rewind(server, following, *to, *then, tracker).await.map(|()| false)
+        }
     }
 }
 

@@ -8,19 +8,25 @@
 //! follower.rs   the job: the first copy, then one interval after another
 //! batch.rs      the transaction that applies them
 //! promotion.rs  makes a standby a primary
+//! fence.rs      stops a primary's writes for good
+//! switch.rs     a planned switch
+//! rejoin.rs     lets a former primary follow its successor
 //! status.rs     what views, health and metrics show
 //! ```
 //!
 //! `docs/design/standby.md` explains why this is safe.
 
 mod batch;
+mod fence;
 mod follower;
 mod primary;
 mod promotion;
 mod protocol;
+mod rejoin;
 mod setup;
 mod state;
 pub(crate) mod status;
+mod switch;
 
 pub(crate) use follower::StandbyJob;
 
@@ -74,6 +80,11 @@ impl StandbyService for Standbys {
             StandbyCall::Promote => {
                 let taken = promotion::promote(server, None).await?;
                 audit("promoted the cluster");
+                time(taken)
+            }
+            StandbyCall::SwitchOver => {
+                let taken = switch::switch_over(server).await?;
+                audit("switched over to this cluster");
                 time(taken)
             }
             StandbyCall::Forget(cluster) => {

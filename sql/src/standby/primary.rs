@@ -3,6 +3,7 @@
 //! The collector deletes a hold that is older than `backup_gc_wait_max`, or sooner on a nearly full disk. Each page is
 //! checked against the hold after it was read, so a standby never applies an interval with a gap.
 
+use super::fence;
 use super::protocol::{EXPORTS_MAX, Envelope, Greeting, Interval, Page, Request, decode, encode};
 use super::state::{Following, Identity, Moment, Position, State};
 use super::{lost, refusal};
@@ -43,6 +44,11 @@ pub(super) async fn answer(server: &Server, user: &str, text: &str) -> SqlResult
         }
         Request::Next { after, delay } => encode(&interval(server, standby, after, delay).await?),
         Request::Page(exports) => encode(&page(server, standby, exports).await?),
+        Request::Fence => {
+            let at = fence::fence(server, standby).await?;
+            audit("fenced the cluster for");
+            encode(&at)
+        }
     })
 }
 

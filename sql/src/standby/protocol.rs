@@ -41,6 +41,8 @@ pub(super) enum Request {
     Next { after: Timestamp, delay: Duration },
     /// Answered by a [`Page`].
     Page(Vec<Export>),
+    /// Stops the primary's writes for good. Answered by a timestamp above its last commit.
+    Fence,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! `standby_follow`: makes this cluster a standby, or gives a standby a new connection string or delay.
 
 use super::protocol::{Greeting, Link, Request};
+use super::rejoin;
 use super::state::{Following, Identity, Moment, Position, State};
 use super::{overtaken, refusal};
 use crate::backups::{dropped_at, tables_without};
@@ -29,6 +30,10 @@ pub(super) async fn follow(
     link.primary = Some(greeting.identity.clone());
     let (txn, position) = match (State::read(server).await?, &greeting.origin) {
         (State::Standby(_), _) => go_on(server, &greeting.identity).await?,
+        (state, Some(origin)) if origin.primary == Identity::of(server) => {
+            let successor = &greeting.identity.cluster;
+            rejoin::begin(server, &mut link, successor, origin, &state, discards_writes).await?
+        }
         _ if discards_writes => {
             return Err(refusal("that cluster was not promoted from a standby of this one"));
         }

@@ -169,6 +169,7 @@ pub enum StandbyCall<'a> {
         discards_writes: bool,
     },
     Promote,
+    SwitchOver,
     /// With the id of the standby's cluster.
     Forget(&'a str),
     Status,

@@ -63,6 +63,7 @@ fn register_standbys(r: &mut Registry) {
         },
     );
     r.strict("standby_promote() timestamptz", |_, call| standby(StandbyCall::Promote, call));
+    r.strict("standby_switch_over() timestamptz", |_, call| standby(StandbyCall::SwitchOver, call));
     r.strict("standby_forget(text) void", |args, call| {
         standby(StandbyCall::Forget(text(args, 0)?), call)
     });

@@ -184,3 +184,65 @@ fn a_standby_without_its_hold_says_so_and_can_still_be_promoted() {
     run(&standby, "select shanghai.standby_promote()");
     run(&standby, TRANSFER);
 }
+
+#[test]
+fn a_planned_switch_there_and_back_loses_nothing() {
+    let nodes = pair();
+    let (mut primary, mut standby) = (nodes[0].server(), nodes[1].server());
+    let add = "insert into orders (note) values ('a'); insert into log values ('a')";
+    for round in 1..=2 {
+        run(&primary, add);
+        run(&primary, &format!("create table round_{round} as select 1 a"));
+        let mut open =
+            testkit::simple_client::BlockingClient::connect(&primary, overtime::LIMIT).unwrap();
+        open.query("begin; delete from accounts").unwrap();
+        run(&standby, "select shanghai.standby_switch_over()");
+        run(&standby, "select shanghai.standby_switch_over()");
+        let answer = open.query("commit").unwrap();
+        assert!(answer.iter().any(|line| line.starts_with("ERROR")), "{answer:?}");
+        refused(&primary, add, "25006");
+        std::mem::swap(&mut primary, &mut standby);
+        assert_eq!(run(&primary, "select count(*) from orders"), round.to_string());
+        run(&standby, &follow_sql(&primary.url(), ""));
+        run(&primary, TRANSFER);
+        catches_up(&primary, &standby);
+    }
+    run(&primary, add);
+    catches_up(&primary, &standby);
+    assert_eq!([run(&standby, TOTAL), run(&standby, "select count(*) from log")], ["5000", "4"]);
+}
+
+#[test]
+fn a_prepared_transaction_stops_a_switch_and_the_primary_stays_writable() {
+    let nodes = pair();
+    let (primary, standby) = (nodes[0].server(), nodes[1].server());
+    run(&primary, "alter system set max_prepared_transactions = 5");
+    run(&primary, "begin; insert into log values ('prepared'); prepare transaction 'p'");
+    refused(&standby, "select shanghai.standby_switch_over()", "prepared transactions");
+    run(&primary, "commit prepared 'p'");
+    run(&standby, "select shanghai.standby_switch_over()");
+    assert_eq!(run(&standby, "select count(*) from log"), "2");
+}
+
+#[test]
+fn a_diverged_primary_follows_only_by_discarding_its_later_writes() {
+    let nodes = pair();
+    let (old, new) = (nodes[0].server(), nodes[1].server());
+    run(&new, "select shanghai.standby_promote()");
+    for sql in [
+        TRANSFER,
+        "insert into orders (note) values ('discarded')",
+        "create table discarded as select 1 a",
+        "drop table log",
+    ] {
+        run(&old, sql);
+    }
+    run(&new, "insert into orders (note) values ('kept'); create table kept as select 2 a");
+    refused(&old, &follow_sql(&new.url(), ""), "may have writes");
+    run(&old, &follow_sql(&new.url(), ", discard_writes => true"));
+    catches_up(&new, &old);
+    assert_eq!(run(&old, "table log"), "first");
+    run(&old, "select shanghai.standby_switch_over()");
+    run(&old, "insert into orders (note) values ('last')");
+    assert_eq!(run(&old, "select note from orders order by id"), "kept\nlast");
+}

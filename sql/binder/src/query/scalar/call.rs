@@ -38,6 +38,7 @@ const OWN_FUNCTIONS: &[&str] = &[
     "standby_forget",
     "standby_promote",
     "standby_status",
+    "standby_switch_over",
 ];
 
 /// The built-in functions that may be qualified with that schema.
