@@ -3,6 +3,7 @@
 //! ```text
 //! /system/catalog/version                 u64, big-endian: bumped by every DDL transaction
 //! /system/catalog/next_oid                u32, big-endian
+//! /system/catalog/read_only               bool: from format 9, once the cluster has been a standby or fenced
 //! /system/catalog/database/<oid>          DatabaseDescriptor
 //! /system/catalog/schema/<oid>            SchemaDescriptor
 //! /system/catalog/role/<oid>              RoleDescriptor
@@ -61,6 +62,11 @@ pub fn next_oid_key() -> Key {
     Key::system("catalog/next_oid")
 }
 
+/// Stores `Catalog::is_read_only`. It is never deleted.
+pub fn read_only_key() -> Key {
+    Key::system("catalog/read_only")
+}
+
 /// Reads the value of [`version_key`].
 ///
 /// # Errors
@@ -111,6 +117,7 @@ fn load_one(catalog: &mut Catalog, key: &Key, value: &[u8]) -> Result<()> {
             let bytes = value.try_into().map_err(|_| SqlError::corrupt_catalog("next_oid"))?;
             catalog.next_oid = u32::from_be_bytes(bytes);
         }
+        ("read_only", []) => catalog.is_read_only = Some(decode(key, value)?),
         ("database", [_]) => {
             let database: DatabaseDescriptor = decode(key, value)?;
             catalog.databases.insert(database.oid, Arc::new(database));

@@ -67,6 +67,8 @@ pub struct Catalog {
     pub version: u64,
     /// The next OID to hand out; persisted, so never reused.
     pub next_oid: Oid,
+    /// Whether the cluster is a standby or fenced. `None` if it has never been either. Restores and standbys do not copy it.
+    pub is_read_only: Option<bool>,
     pub databases: OrdMap<Oid, Arc<DatabaseDescriptor>>,
     pub(crate) schemas: OrdMap<Oid, Arc<SchemaDescriptor>>,
     pub(crate) roles: OrdMap<Oid, Arc<RoleDescriptor>>,

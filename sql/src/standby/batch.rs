@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! the catalog's version          the next one here, so that every node loads the change as it loads a local one
+//! whether it is read-only        each cluster keeps its own
 //! next OID, next row id          never fall, so that no block which a node has cached is given out again
 //! dropped and kept spans         become dropped spans here, and are erased when no snapshot here needs them
 //! ```
@@ -81,6 +82,9 @@ impl<'a> Batch<'a> {
             return Ok(());
         }
         if key.is_catalog() {
+            if key == persistence::read_only_key() {
+                return Ok(());
+            }
             // Copies, since a slice would keep its whole page in memory.
             let value = value.as_deref().map(Value::copy_from_slice);
             self.catalog.insert(Key::from(key.as_slice()), value);

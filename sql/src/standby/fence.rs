@@ -8,6 +8,7 @@
 //! The gate closes with the first commit, so no such work can begin after the check. A caller that dies in between leaves
 //! the cluster read-only, and the next one starts over.
 
+use super::batch::Records;
 use super::state::State;
 use super::{overtaken, refusal};
 use core_domain::{Timestamp, prepared};
@@ -35,7 +36,7 @@ pub(super) async fn fence(server: &Server, successor: &str) -> SqlResult<Timesta
     };
     let attempt = txn.id().0;
     let fencing = State::Fencing { attempt, origin: origin.clone() };
-    let (pending, unheard) = fencing.commit_role(server, &*txn).await?;
+    let (pending, unheard) = fencing.commit_role(server, &*txn, Records::new()).await?;
     let checked = match expect_no_unfinished_work(server).await {
         Ok(()) => expect_no_provisional_writes(server, pending, &unheard).await,
         Err(error) => Err(error),
@@ -46,7 +47,7 @@ pub(super) async fn fence(server: &Server, successor: &str) -> SqlResult<Timesta
         return Err(overtaken());
     }
     if let Err(error) = checked {
-        State::Primary(origin).commit_role(server, &*txn).await?;
+        State::Primary(origin).commit_role(server, &*txn, Records::new()).await?;
         return Err(error);
     }
     let at = server.kv.now().await?;

@@ -3,7 +3,7 @@
 //! Its nodes may still cache numbers from an earlier time as a primary, which the other cluster has used since. So the
 //! transaction voids all blocks of OIDs, row ids and sequences, as a restore does.
 
-use super::batch::{Records, write_catalog};
+use super::batch::Records;
 use super::state::{Following, Origin, Position, State};
 use super::{overtaken, refusal};
 use catalog::{Catalog, ObjectKey, RowKey, TableDescriptor, persistence};
@@ -41,13 +41,14 @@ pub(super) async fn promote(server: &Server, job: Option<u64>) -> SqlResult<Opti
         State::Fenced { .. } | State::Standby(_) => None,
     };
     records::lock_value(&*txn, &read_only_key()).await?;
-    void_cached_numbers(server, &*txn).await?;
+    let changed = void_cached_numbers(server, &*txn).await?;
     let state = State::Primary(origin);
-    state.commit_role(server, &*txn).await?;
+    state.commit_role(server, &*txn, changed).await?;
     Ok(state.replay_time())
 }
 
-async fn void_cached_numbers(server: &Server, txn: &dyn KvTransaction) -> SqlResult<()> {
+/// Returns what must change in the catalog, which it has locked.
+async fn void_cached_numbers(server: &Server, txn: &dyn KvTransaction) -> SqlResult<Records> {
     let wait = WaitPolicy::Wait(None);
     let known = server.lock_catalog(txn, wait).await?;
     let next_row_id = number_blocks::advance(txn, |next| next).await?;
@@ -58,7 +59,7 @@ async fn void_cached_numbers(server: &Server, txn: &dyn KvTransaction) -> SqlRes
             locked.reset(state, Reset::Setval)?;
         }
     }
-    write_catalog(txn, &known, raised_counters(&known, next_row_id)).await.map(drop)
+    Ok(raised_counters(&known, next_row_id))
 }
 
 /// Nodes give up their OIDs when the counter moves, and their row ids below a table's minimum.

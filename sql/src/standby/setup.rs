@@ -1,5 +1,6 @@
 //! `standby_follow`: makes this cluster a standby, or gives a standby a new connection string or delay.
 
+use super::batch::Records;
 use super::protocol::{Greeting, Link, Request};
 use super::rejoin;
 use super::state::{Following, Identity, Moment, Position, State};
@@ -51,7 +52,7 @@ pub(super) async fn follow(
         position,
         failure: None,
     };
-    State::Standby(following).commit_role(server, &*txn).await?;
+    State::Standby(following).commit_role(server, &*txn, Records::new()).await?;
     server.start_jobs();
     server.jobs().wake();
     Ok(())

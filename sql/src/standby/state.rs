@@ -10,8 +10,10 @@
 //!                        └───── follow, discarding ──▶ Rewinding ──────┘
 //! ```
 
+use super::batch::{Records, write_catalog};
+use catalog::persistence;
 use core_domain::standby::{read_only_key, state_key};
-use core_domain::{Key, KvTransaction, Timestamp};
+use core_domain::{Key, KvTransaction, Timestamp, WaitPolicy, record};
 use serde::{Deserialize, Serialize};
 use session::Server;
 use session::server::peers::Question;
@@ -109,16 +111,21 @@ impl State {
     }
 
     /// Also opens or closes the gate, and tells the nodes. Returns how many provisional transactions wait on those that
-    /// answer, and the nodes that do not.
+    /// answer, and the nodes that do not. `changed` is written to the catalog too.
     pub async fn commit_role(
         &self,
         server: &Server,
         txn: &dyn KvTransaction,
+        mut changed: Records,
     ) -> SqlResult<(usize, Vec<u64>)> {
         let is_read_only = !matches!(self, Self::Primary(_));
         records::lock_value(txn, &read_only_key()).await?;
         records::put_record(txn, read_only_key(), &is_read_only)?;
+        let known = server.lock_catalog(txn, WaitPolicy::Wait(None)).await?;
+        changed.insert(persistence::read_only_key(), Some(record::encode(&is_read_only).into()));
+        let new = write_catalog(txn, &known, changed).await?;
         let since = self.commit(txn).await?;
+        server.catalog.install(new, since);
         server.read_only.hear(is_read_only, since);
         let question = Question::ReadOnly { is_read_only, since };
         let (pending, unheard) = server.ask_all::<usize>(&question).await;

@@ -31,7 +31,7 @@ pub fn standby_status(server: &Server) -> Option<StandbyStatus> {
     Standbys::of(server).seen.lock().as_ref().and_then(status_of)
 }
 
-/// Keeps this node's knowledge current, in case it has missed the message of a change.
+/// Keeps [`standby_status`] current. A writable cluster reads nothing.
 pub(crate) async fn watch(server: Weak<Server>, tracker: Tracker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -65,7 +65,6 @@ pub(super) async fn rows(server: &Server) -> SqlResult<Vec<Row>> {
 }
 
 async fn look(server: &Server) -> SqlResult<()> {
-    server.read_only.catch_up().await?;
     let state = if server.read_only.is_closed() { Some(State::read(server).await?) } else { None };
     *Standbys::of(server).seen.lock() = state;
     Ok(())

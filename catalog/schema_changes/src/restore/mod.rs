@@ -354,6 +354,7 @@ fn restore_cluster(
     }
     let before = std::mem::replace(&mut change.catalog, source.catalog.clone());
     (change.catalog.version, change.catalog.next_oid) = (before.version, before.next_oid);
+    change.catalog.is_read_only = before.is_read_only;
     // Their slots are lost: no log has the restored rows.
     let logs = before.databases().filter_map(|database| database.change_log);
     change.update.dropped_spans.extend(logs.map(|log| Span::prefix(Key::table_prefix(log))));

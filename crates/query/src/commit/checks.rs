@@ -45,13 +45,14 @@ impl Checks {
     }
 
     pub async fn verify(&self, at: Timestamp) -> KvResult<()> {
+        for check in &self.checks {
+            check.verify(at).await?;
+        }
+        // Last, because a check that reloads the catalog saves the guard a read.
         if let Some((guard, txn)) = &self.guard
             && !guard.try_verify(*txn)
         {
             guard.verify(*txn).await?;
-        }
-        for check in &self.checks {
-            check.verify(at).await?;
         }
         Ok(())
     }

@@ -161,7 +161,6 @@ impl Server {
         role: Option<&RoleDescriptor>,
         database: &Arc<DatabaseDescriptor>,
     ) -> Arc<SessionCore> {
-        Box::pin(self.read_only.before_login()).await;
         let mut settings = Settings::new(&params.user, self.settings.for_login().await);
         if let Some(role) = role {
             settings.know_role(at::SESSION_AUTHORIZATION, role);

@@ -16,6 +16,7 @@
 
 use super::catalog_copy::CatalogCopy;
 use super::change_times::ChangeTimes;
+use super::read_only::ReadOnlyGate;
 use catalog::FunctionResults;
 use catalog::{Catalog, Oid, bootstrap, persistence};
 use core_domain::history::{Export, Versions};
@@ -47,6 +48,8 @@ pub struct CatalogCache {
     /// Decides what a new cluster's catalog may hold.
     version: ClusterVersion,
     current: RwLock<Option<Arc<Catalog>>>,
+    /// It is told of each catalog, and up to when that is the newest.
+    pub(super) gate: Arc<ReadOnlyGate>,
     start: Instant,
     /// Milliseconds since `start`.
     checked_at_ms: AtomicU64,
@@ -71,6 +74,7 @@ pub struct CatalogCache {
 impl CatalogCache {
     pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion) -> Self {
         Self {
+            gate: Arc::new(ReadOnlyGate::new(&kv)),
             kv,
             version,
             current: RwLock::new(None),
@@ -253,6 +257,7 @@ impl CatalogCache {
     }
 
     fn is_newest_at(&self, at: Timestamp) {
+        self.gate.confirm_catalog(at);
         self.newest_at.fetch_max(at.0, Ordering::AcqRel);
     }
 
@@ -262,6 +267,7 @@ impl CatalogCache {
             return;
         }
         self.changes.write().record(current.as_deref(), &catalog, since);
+        self.gate.follow_catalog(&catalog, since);
         *current = Some(catalog);
     }
 

@@ -400,8 +400,8 @@ impl Server {
             monitor.metrics.table_wait_seconds.clone(),
         );
         let server = Arc::new(Self {
+            read_only: catalog.gate.clone(),
             catalog,
-            read_only: ReadOnlyGate::install(&kv),
             oids: OidBlock::default(),
             custody: custody::Custody::new(),
             plans: PlanCache::new(config.plan_cache_entries_max),
@@ -437,6 +437,7 @@ impl Server {
             kv,
             config,
         });
+        server.kv.guard_writes(server.read_only.clone());
         server.follow_events();
         server.locks.start();
         server.find_lock_holders();

@@ -1,30 +1,29 @@
 //! Whether the cluster is read-only, because it is a standby or has been fenced for one.
 //!
-//! One key says so, and a change of it advances the schema epoch. Every commit of data proves that the cluster has been
-//! writable since its transaction began (rule 22). That costs one read on each node after the epoch has moved, and none otherwise.
+//! Every commit of data proves that the cluster has been writable since its transaction began (rule 22). In a cluster that has
+//! never been read-only, a current catalog is that proof. Otherwise the node reads one key after the schema epoch has moved.
 //!
-//! Sessions go by what their node last heard. That only makes their errors prompt.
+//! Sessions go by what their node last heard. The catalog tells that too, so a node that starts while it is cut off knows it.
 
 use async_trait::async_trait;
+use catalog::Catalog;
 use core_domain::standby::{WriteGuard, read_only_key};
-use core_domain::{
-    ConsistencyLevel, KvError, KvResult, KvStore, ReadAt, ReadWish, Span, StatementMode, Timestamp,
-    TxnId, TxnOptions, record,
-};
+use core_domain::{KvError, KvResult, KvStore, ReadWish, Timestamp, TxnId, record};
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
-use tokio::time::timeout;
-
-const LOGIN_WAIT: Duration = Duration::from_millis(100);
 
 pub struct ReadOnlyGate {
     /// Weak, because the store keeps this gate.
     kv: Weak<dyn KvStore>,
+    /// Whether a catalog has shown that the cluster has been read-only at some time.
+    has_ever_closed: AtomicBool,
+    /// Up to this timestamp the cluster has always been writable. Zero while nothing is known.
+    always_open_upto: AtomicU64,
     known: Mutex<Known>,
-    /// For the check before each statement. It is written while `known` is locked.
+    /// For the check before each statement. It is written while `heard_at` is locked.
     is_read_only: AtomicBool,
+    heard_at: Mutex<Timestamp>,
 }
 
 /// The state of the cluster from `since` until `at`. `at` is zero while nothing is known.
@@ -36,14 +35,15 @@ struct Known {
 }
 
 impl ReadOnlyGate {
-    pub(super) fn install(kv: &Arc<dyn KvStore>) -> Arc<Self> {
-        let gate = Arc::new(Self {
+    pub(super) fn new(kv: &Arc<dyn KvStore>) -> Self {
+        Self {
             kv: Arc::downgrade(kv),
+            has_ever_closed: AtomicBool::new(false),
+            always_open_upto: AtomicU64::new(0),
             known: Mutex::default(),
             is_read_only: AtomicBool::new(false),
-        });
-        kv.guard_writes(gate.clone());
-        gate
+            heard_at: Mutex::default(),
+        }
     }
 
     /// As far as this node has heard.
@@ -57,38 +57,39 @@ impl ReadOnlyGate {
         self.learn(Known { is_read_only, since, at: since });
     }
 
-    /// Reads the key if the schema epoch has moved since the last time.
-    ///
-    /// # Errors
-    /// The system range is unavailable.
-    pub async fn catch_up(&self) -> KvResult<()> {
-        self.newest().await.map(drop)
-    }
-
-    /// A client may choose its server by the answer. A node that has started while it is cut off asks its own replica.
-    pub(crate) async fn before_login(&self) {
-        let is_current = matches!(timeout(LOGIN_WAIT, self.catch_up()).await, Ok(Ok(())));
-        if !is_current && self.known.lock().at == Timestamp::ZERO {
-            // Without an answer there either, commits still ask for themselves.
-            let _ = timeout(LOGIN_WAIT, self.recall()).await;
+    /// `catalog` was the newest at `at`.
+    pub(super) fn follow_catalog(&self, catalog: &Catalog, at: Timestamp) {
+        if let Some(is_read_only) = catalog.is_read_only {
+            self.has_ever_closed.store(true, Ordering::SeqCst);
+            self.tell_sessions(is_read_only, at);
         }
     }
 
-    async fn recall(&self) -> KvResult<()> {
-        let kv = self.kv.upgrade().ok_or(KvError::ShuttingDown)?;
-        let txn = kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
-        let wish = ReadWish { level: ConsistencyLevel::Eventual, ..ReadWish::default() };
-        txn.begin_statement(StatementMode::Read(&wish, &[Span::point(read_only_key())])).await?;
-        let is_read_only = decode(txn.get(&read_only_key(), ReadAt::Snapshot).await?.as_deref())?;
-        self.learn(Known { is_read_only, ..Known::default() });
-        Ok(())
+    /// The catalog of `at`, or a later one, has been passed to [`follow_catalog`](Self::follow_catalog).
+    pub(super) fn confirm_catalog(&self, at: Timestamp) {
+        if !self.has_ever_closed.load(Ordering::SeqCst) {
+            self.always_open_upto.fetch_max(at.0, Ordering::SeqCst);
+        }
+    }
+
+    fn tell_sessions(&self, is_read_only: bool, at: Timestamp) {
+        let mut heard_at = self.heard_at.lock();
+        if at >= *heard_at {
+            *heard_at = at;
+            self.is_read_only.store(is_read_only, Ordering::SeqCst);
+        }
     }
 
     /// What is known, if it holds for every timestamp that this node has seen.
     fn current(&self) -> Option<Known> {
         let epoch = self.kv.upgrade()?.catalog_changed();
+        let is_current = |at: Timestamp| at > Timestamp::ZERO && at >= epoch;
+        let at = Timestamp(self.always_open_upto.load(Ordering::SeqCst));
+        if is_current(at) {
+            return Some(Known { at, ..Known::default() });
+        }
         let known = *self.known.lock();
-        (known.at > Timestamp::ZERO && known.at >= epoch).then_some(known)
+        is_current(known.at).then_some(known)
     }
 
     async fn newest(&self) -> KvResult<Known> {
@@ -105,12 +106,12 @@ impl ReadOnlyGate {
     }
 
     fn learn(&self, new: Known) {
+        self.tell_sessions(new.is_read_only, new.at);
         let has_changed = {
             let mut known = self.known.lock();
             if new.at < known.at {
                 return;
             }
-            self.is_read_only.store(new.is_read_only, Ordering::SeqCst);
             std::mem::replace(&mut *known, new).since != new.since
         };
         // Transactions with those ids would all be refused.

@@ -145,6 +145,8 @@ fn a_standby_shows_no_broken_total_while_both_clusters_crash() {
     writer.stop();
     reader.stop();
     catches_up(&primary, &standby);
+    // No message has told the restarted node.
+    assert_eq!(run(&standby, "select pg_is_in_recovery()"), "t");
 }
 
 #[test]
