@@ -306,7 +306,9 @@ fn pg_cursors(
 fn nodes(table: &VirtualTable, _catalog: &Catalog, context: &VirtualContext) -> Vec<Vec<Datum>> {
     let rows = context.nodes.iter().map(|node| {
         let has = |range: &&RangeInfo| {
-            [&range.voters, &range.learners].iter().any(|on| on.contains(&node.id))
+            [&range.voters, &range.learners, &range.nonvoters]
+                .iter()
+                .any(|on| on.contains(&node.id))
         };
         let leads = |range: &&RangeInfo| range.leader == Some(node.id);
         let ranges = &context.ranges;
@@ -345,6 +347,7 @@ fn ranges(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -> 
             .put("voters", ids(&range.voters))
             .put("learners", ids(&range.learners))
             .put("size_bytes", range.size_bytes.map(|n| n as i64))
+            .put("nonvoters", ids(&range.nonvoters))
             .done()
     });
     rows.collect()

@@ -57,6 +57,8 @@ pub enum Feature {
     ShortLeases,
     /// The records and the job of a standby cluster, and the gate that keeps it read-only.
     Standbys,
+    /// Replicas that do not vote. An older node cannot decode their role.
+    NonVoters,
     /// Sessions that move between nodes, and requests that abort a transaction.
     Proxies,
     /// Jobs of online schema changes, and the questions about their progress and disk space.
@@ -84,6 +86,7 @@ impl Feature {
             | Self::LargeValues
             | Self::LockRecovery
             | Self::ShortLeases
+            | Self::NonVoters
             | Self::Proxies
             | Self::Standbys
             | Self::SchemaChangeJobs
@@ -107,6 +110,7 @@ impl fmt::Display for Feature {
             Self::LockRecovery => "locks that outlive their leader",
             Self::ShortLeases => "short leases",
             Self::Standbys => "standby clusters",
+            Self::NonVoters => "replicas that do not vote",
             Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
             Self::SequenceReserves => "reserves of sequences",

@@ -95,6 +95,7 @@ impl sql::ClusterView for View {
                     leader: group.leader().map(|leader| leader.node.0),
                     voters: with_role(ReplicaRole::Voter),
                     learners: with_role(ReplicaRole::Learner),
+                    nonvoters: with_role(ReplicaRole::NonVoter),
                     size_bytes: group.approximate_bytes().ok(),
                 }
             })

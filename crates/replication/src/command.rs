@@ -60,7 +60,8 @@ pub enum Body {
         at: Key,
         right: RangeId,
     },
-    /// Replaces what of the descriptor is not decided by membership or splits.
+    /// Replaces what of the descriptor is not decided by membership or splits: the next replica id, and which learners are
+    /// non-voters.
     UpdateDescriptor(Box<RangeDescriptor>),
     Noop,
     /// Every version in the span goes, and who reads below `threshold` is refused from then on.

@@ -15,7 +15,7 @@ pub struct RangeDescriptor {
     pub span: Span,
     /// Rises with each change of `span` or `replicas`.
     pub generation: Generation,
-    /// Ordered by replica id.
+    /// Of all roles, ordered by replica id. To count replicas or wait for them, use [`Self::voters`] or [`Self::awaited`].
     pub replicas: Vec<ReplicaPlace>,
     /// The smallest replica id that was never given out in this range.
     pub next_replica: ReplicaId,
@@ -36,6 +36,27 @@ pub enum ReplicaRole {
     Voter,
     /// Receives the log, does not vote: on its way in or out.
     Learner,
+    /// Receives the log and serves follower reads for as long as a rule asks for it. To Raft it is a learner, but it is never
+    /// promoted. From format 9.
+    NonVoter,
+}
+
+impl ReplicaRole {
+    /// Whether merges, moves and log purges wait for such a replica.
+    pub fn is_awaited(self) -> bool {
+        match self {
+            Self::Voter | Self::Learner => true,
+            Self::NonVoter => false,
+        }
+    }
+
+    /// Whether other nodes send follower reads to such a replica.
+    pub fn serves_reads(self) -> bool {
+        match self {
+            Self::Voter | Self::NonVoter => true,
+            Self::Learner => false,
+        }
+    }
 }
 
 impl RangeDescriptor {
@@ -66,6 +87,29 @@ impl RangeDescriptor {
 
     pub fn voters(&self) -> impl Iterator<Item = &ReplicaPlace> {
         self.replicas.iter().filter(|place| place.role == ReplicaRole::Voter)
+    }
+
+    pub fn nonvoters(&self) -> impl Iterator<Item = &ReplicaPlace> {
+        self.replicas.iter().filter(|place| place.role == ReplicaRole::NonVoter)
+    }
+
+    /// The voters, and the learners of moves.
+    pub fn awaited(&self) -> impl Iterator<Item = &ReplicaPlace> {
+        self.replicas.iter().filter(|place| place.role.is_awaited())
+    }
+
+    /// The voters and the non-voters.
+    pub fn readable(&self) -> impl Iterator<Item = &ReplicaPlace> {
+        self.replicas.iter().filter(|place| place.role.serves_reads())
+    }
+
+    /// Whether a move is under way.
+    pub fn has_learners(&self) -> bool {
+        self.replicas.iter().any(|place| place.role == ReplicaRole::Learner)
+    }
+
+    pub fn is_nonvoter(&self, id: ReplicaId) -> bool {
+        self.nonvoters().any(|place| place.replica == id)
     }
 
     /// Left and right descriptor after a split at `at`; `None` if `at` is not strictly inside.
@@ -100,11 +144,12 @@ impl RangeDescriptor {
             && self.generation > old.generation
     }
 
-    /// Whether both ranges have their voters on the same nodes, and no learners.
+    /// Whether both ranges have their voters on the same nodes, and no learners. Their non-voters may differ.
     pub fn is_colocated_with(&self, other: &Self) -> bool {
-        let count = self.replicas.len();
-        other.replicas.len() == count
-            && other.voters().count() == count
-            && self.voters().filter(|place| other.replica_on(place.node).is_some()).count() == count
+        let is_shared = |own: &ReplicaPlace| other.voters().any(|place| place.node == own.node);
+        !self.has_learners()
+            && !other.has_learners()
+            && self.voters().count() == other.voters().count()
+            && self.voters().all(is_shared)
     }
 }

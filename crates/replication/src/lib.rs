@@ -56,7 +56,7 @@ pub use network::RAFT_SERVICE;
 pub use observer::{Deaf, Observer};
 pub use records::{NoRecords, RangeRecords};
 pub use replica::{
-    AtOnce, Guest, Leadership, Others, Replica, Resting, Word, membership, transfer_time,
+    AtOnce, Guest, Leadership, Others, Replica, Resting, Word, membership, nonvoters, transfer_time,
 };
 pub use store::checksum::RangeCheck;
 pub use store::probes::{ApplyBacklog, LogDelay};

@@ -436,9 +436,7 @@ impl MachineState {
                 staged.right = Some((right, id.leader_id.term, id.leader_id.node_id));
             }
             Body::UpdateDescriptor(new) => {
-                let mut descriptor = (*staged.state.descriptor).clone();
-                descriptor.next_replica = descriptor.next_replica.max(new.next_replica);
-                staged.state.descriptor = Arc::new(descriptor);
+                staged.state.descriptor = Arc::new(with_update(&staged.state.descriptor, &new));
                 staged.descriptor_changed = true;
             }
             Body::Noop => {}
@@ -659,6 +657,19 @@ fn assert_successor(old: &RangeDescriptor, new: &RangeDescriptor) {
     );
 }
 
+/// The descriptor after [`Body::UpdateDescriptor`].
+fn with_update(old: &RangeDescriptor, new: &RangeDescriptor) -> RangeDescriptor {
+    let mut descriptor = old.clone();
+    descriptor.next_replica = old.next_replica.max(new.next_replica);
+    for place in &mut descriptor.replicas {
+        if place.role == ReplicaRole::Learner && new.is_nonvoter(place.replica) {
+            place.role = ReplicaRole::NonVoter;
+            descriptor.generation = Generation(old.generation.0 + 1);
+        }
+    }
+    descriptor
+}
+
 /// The descriptor under a new membership; `None` if it stays as it is.
 fn with_membership(old: &RangeDescriptor, membership: &Membership) -> Option<RangeDescriptor> {
     let voters = membership.voter_ids().collect::<Vec<_>>();
@@ -668,7 +679,11 @@ fn with_membership(old: &RangeDescriptor, membership: &Membership) -> Option<Ran
             replica: *id,
             node: place.node,
             address: place.address.clone(),
-            role: if voters.contains(id) { ReplicaRole::Voter } else { ReplicaRole::Learner },
+            role: match (voters.contains(id), old.is_nonvoter(*id)) {
+                (true, _) => ReplicaRole::Voter,
+                (false, true) => ReplicaRole::NonVoter,
+                (false, false) => ReplicaRole::Learner,
+            },
         })
         .collect::<Vec<_>>();
     if replicas == old.replicas {

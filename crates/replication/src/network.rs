@@ -21,6 +21,7 @@ mod pipeline;
 pub mod pulse;
 
 use crate::log::group::cost;
+use crate::machine::Machine;
 use crate::raft_types::{LogId, Place, SnapshotMeta, TypeConfig, Vote, VoteRequest};
 use crate::snapshot::{LiveSnapshot, SnapshotData};
 use bytes::Bytes;
@@ -329,6 +330,8 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, String> {
 pub struct Network {
     pub peers: Arc<Peers>,
     pub range: RangeId,
+    /// Its descriptor has the roles of the other replicas.
+    pub machine: Machine,
     /// How long an append may take, its fsync on the other side included.
     pub append_timeout: Duration,
     pub pulse: Arc<Pulse>,
@@ -344,6 +347,7 @@ pub struct Network {
 pub struct Link {
     peers: Arc<Peers>,
     range: RangeId,
+    machine: Machine,
     target: ReplicaId,
     place: Place,
     append_timeout: Duration,
@@ -365,6 +369,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         Link {
             peers: self.peers.clone(),
             range: self.range,
+            machine: self.machine.clone(),
             target,
             place: place.clone(),
             append_timeout: self.append_timeout,
@@ -403,6 +408,10 @@ impl Link {
         meta: SnapshotMeta,
         live: &LiveSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // A non-voter may be away for long. No chunk is read for it, or counted toward the rate limit, until it answers.
+        if self.machine.descriptor().is_nonvoter(self.target) {
+            self.send(Message::Survey, SNAPSHOT_CHUNK_TIMEOUT).await?;
+        }
         let id = core_domain::random();
         let mut chunks = 0;
         for (chunk, sequence) in live.chunks().zip(0u32..) {

@@ -5,6 +5,7 @@
 //! mirror.rs      leadership and the lease, readable without waiting
 //! early_election.rs  succeeds a crashed leader as soon as its lease ends
 //! membership.rs  the steps that add and remove replicas
+//! nonvoters.rs   adds and removes replicas that do not vote
 //! split.rs       proposes a split, without the lease meanwhile
 //! merge.rs       the steps of a merge, at the node that leads both ranges
 //! unlogged.rs    writes without a log entry, while no other replica exists
@@ -20,6 +21,7 @@ mod early_election;
 pub mod membership;
 mod merge;
 mod mirror;
+pub mod nonvoters;
 mod pacing;
 mod pause;
 mod rest;
@@ -775,6 +777,7 @@ async fn run(
         early_term: early_term.clone(),
         peers,
         range,
+        machine: machine.clone(),
         append_timeout,
         pulse: pulse.clone(),
         wanted: heard,

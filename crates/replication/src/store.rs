@@ -584,8 +584,20 @@ impl Store {
         self.peers.send(&address, &envelope, timeout).await.ok()
     }
 
+    /// Whether the replica of `range` on this disk is a non-voter, also if it is out of service.
+    pub(crate) fn has_nonvoter(&self, range: RangeId) -> bool {
+        let engine = &**self.engine();
+        let meta = read_record::<Meta>(engine, range, Tag::Meta).ok().flatten();
+        let stored = read_record::<RangeDescriptor>(engine, range, Tag::Descriptor).ok().flatten();
+        meta.zip(stored).is_some_and(|(meta, stored)| stored.is_nonvoter(meta.replica))
+    }
+
     pub(crate) fn set_damaged(&self, range: RangeId, error: ReplicationError) {
-        tracing::error!(%range, %error, "took a replica out of service because its Raft log is damaged: check the disk");
+        if self.has_nonvoter(range) {
+            tracing::warn!(%range, %error, "a non-voter cannot apply its log, and will get a snapshot");
+        } else {
+            tracing::error!(%range, %error, "took a replica out of service because its Raft log is damaged: check the disk");
+        }
         self.damaged.write().insert(range, error);
         // Its data stay until the repair deletes them, so no snapshot may be installed over them.
         let _slots = self.around.registry.lock();
@@ -654,8 +666,7 @@ impl Store {
         for replica in self.groups() {
             let running = replica.running();
             let held = running.log.last().next_index() - running.log.purged().next_index();
-            let descriptor = replica.descriptor();
-            let has_learner = descriptor.voters().count() < descriptor.replicas.len();
+            let has_learner = replica.descriptor().has_learners();
             let times = if has_learner { LOG_GROWTH_FOR_LEARNERS } else { 1 };
             if running.log.bytes_since_purge() < times * self.tuning.log_bytes_max
                 && held < times * self.tuning.log_entries_max

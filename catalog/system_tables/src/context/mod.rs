@@ -245,6 +245,9 @@ pub struct RangeInfo {
     pub leader: Option<u64>,
     pub voters: Vec<u64>,
     pub learners: Vec<u64>,
+    /// Sent apart, because the record of format 8 has no such field.
+    #[serde(skip)]
+    pub nonvoters: Vec<u64>,
     /// About, where a replica was asked.
     pub size_bytes: Option<u64>,
 }

@@ -62,6 +62,7 @@ pub(crate) struct RangeReport {
     pub id: u64,
     pub generation: u64,
     pub voters: Vec<u64>,
+    /// Raft's learners: those of moves, and the non-voters. This record cannot gain a field.
     pub learners: Vec<u64>,
     /// The term in which this replica leads, if it does.
     pub leads_in: Option<u64>,
@@ -144,7 +145,7 @@ impl Reporter {
 
     fn range(&self, replica: &Replica, wants_detail: bool) -> RangeReport {
         let descriptor = replica.descriptor();
-        let nodes = |role: ReplicaRole| {
+        let nodes = |role: ReplicaRole| -> Vec<u64> {
             let places = descriptor.replicas.iter().filter(|place| place.role == role);
             places.map(|place| place.node.0).collect()
         };
@@ -162,7 +163,10 @@ impl Reporter {
             id: descriptor.range.0,
             generation: descriptor.generation.0,
             voters: nodes(ReplicaRole::Voter),
-            learners: nodes(ReplicaRole::Learner),
+            learners: [ReplicaRole::Learner, ReplicaRole::NonVoter]
+                .into_iter()
+                .flat_map(nodes)
+                .collect(),
             leads_in: Leadership::term(replica.leadership()),
             detail,
         }

@@ -150,10 +150,11 @@ impl MachineState {
             && Boundary::read(&*self.engine, &right.span.start)?.freeze.as_ref() == Some(freeze))
     }
 
-    /// The right replica has lost its data since it confirmed the freeze. Only a snapshot can replace them.
+    /// The right replica has lost its data since it confirmed the freeze, or it is a non-voter that has missed the freeze. Only a
+    /// snapshot can replace them.
     fn give_up_merge(&self, right: RangeId) -> ReplicationError {
         let error = ReplicationError::Damaged(format!(
-            "{} has absorbed {right}, whose data this node has lost",
+            "{} has absorbed {right}, whose data this node lacks",
             self.range
         ));
         self.needs_snapshot.store(true, Ordering::Release);

@@ -11,6 +11,8 @@
 //! ```
 //!
 //! A replica id is allocated by a command of its own before it is used, so that none is used twice.
+//!
+//! Non-voters (`nonvoters.rs`) take no part in these steps, except that one on a node of the target makes room for a learner.
 
 use crate::command::{Applied, Body, Command};
 use crate::descriptor::{RangeDescriptor, ReplicaPlace, ReplicaRole};
@@ -70,9 +72,12 @@ pub fn plan(
     let is_learner = |place: &&ReplicaPlace| place.role == ReplicaRole::Learner;
     let is_ready = |place: &&ReplicaPlace| place.replica == leader || is_ready(place);
     let (wanted, unwanted): (Vec<_>, Vec<_>) =
-        descriptor.replicas.iter().partition(|place| target.contains(&place.node));
-    let spare: BTreeSet<_> =
+        descriptor.awaited().partition(|place| target.contains(&place.node));
+    let mut spare: BTreeSet<_> =
         unwanted.iter().copied().filter(is_learner).map(|place| place.replica).collect();
+    // A non-voter is not promoted: its log may hold a merge that it cannot apply.
+    let displaced = descriptor.nonvoters().filter(|place| target.contains(&place.node));
+    spare.extend(displaced.map(|place| place.replica));
     if !spare.is_empty() {
         return Step::RemoveLearners(spare);
     }
@@ -114,12 +119,9 @@ impl Replica {
         is_up: IsUp<'_>,
     ) -> Result<Progress> {
         let Ok(_changing) = self.changing.try_lock() else { return Ok(Progress::Waiting) };
-        // A range quiesces only while no replica lacks anything.
-        if !self.is_at_rest() || self.lacks_a_follower() {
-            self.restore_missing(peers, is_up).await;
-        }
+        self.restore_missing(ReplicaRole::is_awaited, peers, is_up).await;
         self.finish_joint_change().await?;
-        if self.descriptor().replicas.iter().any(|place| place.role == ReplicaRole::Learner) {
+        if self.descriptor().has_learners() {
             self.forget_the_beginning().await?;
         }
         let span = self.descriptor().span.clone();
@@ -152,7 +154,17 @@ impl Replica {
 
     /// At the leader: a node that was away during the split that made this range may have no replica
     /// of it, and gets none from the left half's log if that is purged.
-    async fn restore_missing(&self, peers: &[Peer], is_up: IsUp<'_>) {
+    pub(super) async fn restore_missing(
+        &self,
+        is_concerned: fn(ReplicaRole) -> bool,
+        peers: &[Peer],
+        is_up: IsUp<'_>,
+    ) {
+        let is_gone = |place: &ReplicaPlace| self.peers().has_vanished(self.range(), place.replica);
+        // A range quiesces only while no replica lacks anything, but a node may lose writes afterwards.
+        if self.is_at_rest() && !self.descriptor().replicas.iter().any(is_gone) {
+            return;
+        }
         let running = self.running();
         let purged = running.log.purged().index();
         let replication = {
@@ -160,7 +172,10 @@ impl Replica {
             running.metrics.borrow_watched().replication.clone().unwrap_or_default()
         };
         let descriptor = self.descriptor();
-        for place in descriptor.replicas.iter().filter(|place| place.replica != self.id()) {
+        for place in &descriptor.replicas {
+            if place.replica == self.id() || !is_concerned(place.role) {
+                continue;
+            }
             let matched = replication.get(&place.replica).and_then(|matched| matched.index());
             let peer = peers.iter().find(|peer| peer.node == place.node);
             let Some(peer) = peer.filter(|peer| is_up(peer.node)) else { continue };
@@ -171,13 +186,6 @@ impl Replica {
                 self.offer(&descriptor, place, &peer.address).await;
             }
         }
-    }
-
-    /// At the leader: whether a follower is gone from its node, which has lost writes.
-    pub(crate) fn lacks_a_follower(&self) -> bool {
-        let has_vanished =
-            |place: &ReplicaPlace| self.peers().has_vanished(self.range(), place.replica);
-        self.descriptor().replicas.iter().any(has_vanished)
     }
 
     /// Without a leader: one of the members may have been away during the split, and its vote is what is missing. A
@@ -208,8 +216,8 @@ impl Replica {
         }
     }
 
-    async fn add_learner(&self, node: NodeId, address: &str, is_up: IsUp<'_>) -> Result<()> {
-        let change = self.begin_change().await;
+    /// Has `node` make an empty replica under a new id. It is no member yet. Call it after [`Replica::begin_change`].
+    pub(super) async fn create_empty(&self, node: NodeId, address: &str) -> Result<ReplicaId> {
         self.refuse_frozen()?;
         self.forget_the_beginning().await?;
         let (id, generation) = self.draw_replica_id(node).await?;
@@ -221,14 +229,19 @@ impl Replica {
             .await
             .map_err(|error| ReplicationError::Refused(error.to_string()))?;
         match reply {
-            Reply::Done => {}
-            Reply::Failed(reason) => return Err(ReplicationError::Refused(reason)),
+            Reply::Done => Ok(id),
+            Reply::Failed(reason) => Err(ReplicationError::Refused(reason)),
             Reply::Absent => {
                 let what = format!("another node answers at {address} than {node}");
-                return Err(ReplicationError::Refused(what));
+                Err(ReplicationError::Refused(what))
             }
-            _ => return Err(ReplicationError::Damaged("an unexpected response".into())),
+            _ => Err(ReplicationError::Damaged("an unexpected response".into())),
         }
+    }
+
+    async fn add_learner(&self, node: NodeId, address: &str, is_up: IsUp<'_>) -> Result<()> {
+        let change = self.begin_change().await;
+        let id = self.create_empty(node, address).await?;
         tracing::info!(range = %self.range(), replica = %id, %node, "adding a learner");
         let place = Place { node, address: address.to_owned() };
         let running = self.running();
@@ -275,9 +288,16 @@ impl Replica {
         let id = descriptor.next_replica;
         descriptor.next_replica = ReplicaId(id.0 + 1);
         let generation = descriptor.generation;
+        self.update_descriptor(descriptor).await?;
+        Ok((id, generation))
+    }
+
+    /// Refused unless the range still has the generation of `descriptor`.
+    pub(super) async fn update_descriptor(&self, descriptor: RangeDescriptor) -> Result<()> {
+        let generation = descriptor.generation;
         let body = Body::UpdateDescriptor(Box::new(descriptor));
         match self.propose(&Command { range: self.range(), generation, term: 0, body }).await? {
-            Applied::Ok => Ok((id, generation)),
+            Applied::Ok => Ok(()),
             Applied::StaleGeneration { .. } | Applied::StaleTerm => {
                 Err(ReplicationError::Refused("the descriptor changed meanwhile".into()))
             }
@@ -291,7 +311,7 @@ impl Replica {
         self.change_members(ChangeMembers::ReplaceAllVoters(voters)).await
     }
 
-    async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<()> {
+    pub(super) async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<()> {
         self.change_members(ChangeMembers::RemoveNodes(learners)).await
     }
 

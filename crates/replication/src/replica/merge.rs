@@ -141,13 +141,13 @@ impl Replica {
             && !self.is_unsound()
     }
 
-    /// Every replica of `descriptor`, not only a majority, confirms its generation.
+    /// Every voter of `descriptor`, not only a majority, confirms its generation. Non-voters are not asked.
     async fn confirm_everywhere(&self, descriptor: &RangeDescriptor) -> Result<()> {
         if self.leadership() == Leadership::Follower {
             return Err(self.not_leader());
         }
         let generation = descriptor.generation;
-        let asked = descriptor.replicas.iter().map(|place| self.confirm_at(place, generation));
+        let asked = descriptor.awaited().map(|place| self.confirm_at(place, generation));
         futures::future::try_join_all(asked).await.map(drop)
     }
 

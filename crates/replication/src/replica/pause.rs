@@ -23,11 +23,11 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 const RESUME_PERIOD: Duration = Duration::from_secs(30);
 
 impl Replica {
-    /// At the leader: the last entry that every replica on the chosen nodes has. `None` elsewhere, and without such a replica.
+    /// At the leader: the last entry that every voter and learner on the chosen nodes has. `None` elsewhere, and without such a replica.
     pub fn replicated_to(&self, is_chosen: impl Fn(NodeId) -> bool) -> Option<LogSequenceNumber> {
         let matched = self.running().metrics.borrow_watched().replication.clone()?;
         let descriptor = self.descriptor();
-        let places = descriptor.replicas.iter().filter(|place| is_chosen(place.node));
+        let places = descriptor.awaited().filter(|place| is_chosen(place.node));
         let last = places.map(|place| matched.get(&place.replica).and_then(LogIdOptionExt::index));
         last.min().map(|index| LogSequenceNumber(index.unwrap_or(0)))
     }

@@ -1,7 +1,7 @@
 //! Merges of neighboring ranges (rule 10), and what a store does when one is interrupted.
 //!
 //! ```text
-//! right range   Freeze ─▶ every replica confirms it                      Thaw, if the merge can no longer be applied
+//! right range   Freeze ─▶ every voter confirms it                        Thaw, if the merge can no longer be applied
 //! left range                                     └─▶ Merge, at generation g     AbandonMerge: g + 1
 //! ```
 //!
@@ -15,6 +15,9 @@
 //!
 //! A replica that missed the end of its range asks in the same way, and is deleted. A frozen one stays as long as the
 //! left replica on its node may still apply the merge.
+//!
+//! The merge does not wait for non-voters. One that meets it without the frozen replica beside it stops before that entry,
+//! and is emptied (`repair.rs`). Its next snapshot replaces what is left of the right replica.
 
 use crate::boundary::{self, Boundary, BoundaryCommand, Freeze};
 use crate::descriptor::{RangeDescriptor, SYSTEM_RANGE};

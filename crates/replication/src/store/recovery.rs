@@ -78,7 +78,9 @@ pub fn plan(survivors: &[Survivor]) -> Result<RecoveryPlan> {
             continue;
         }
         let with_data = || replicas.iter().filter(|one| !one.descriptor.span.is_empty());
-        let best = with_data().max_by_key(|one| one.last);
+        // A non-voter is chosen only if it has more than every voter that is left.
+        let best =
+            with_data().max_by_key(|one| (one.last, !one.descriptor.is_nonvoter(one.replica)));
         let span = with_data()
             .map(|one| &one.descriptor)
             .max_by_key(|newest| newest.generation)

@@ -11,7 +11,7 @@
 //!
 //! Nothing is deleted until every other voter of every such range has said that it is intact, and one of them that it is
 //! undamaged. A node announces its intention before it asks, and yields to any other that has announced one. So two nodes never
-//! empty replicas of one range together.
+//! empty replicas of one range together. A non-voter asks no other node, since no quorum needs it.
 
 use crate::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::error::{ReplicationError, Result, storage_error};
@@ -151,7 +151,7 @@ impl Store {
         let may_wait = since.get_or_insert_with(Instant::now).elapsed() < HAND_OVER_TIMEOUT;
         let leads = |range: &RangeId| {
             self.group(*range).is_some_and(|own| {
-                own.leadership() != Leadership::Follower && own.descriptor().replicas.len() > 1
+                own.leadership() != Leadership::Follower && own.descriptor().awaited().count() > 1
             })
         };
         if may_wait && ranges.iter().any(leads) {
@@ -177,6 +177,9 @@ impl Store {
         if self.group(range).is_some_and(|own| own.descriptor().span.is_empty()) {
             return Ok(());
         }
+        if self.has_nonvoter(range) {
+            return Ok(());
+        }
         let mut places = self.peers().known_places();
         places.retain(|place| place.node != self.node());
         let asked = places.iter().map(|place| async move {
@@ -200,6 +203,8 @@ impl Store {
         approved: BTreeSet<RangeId>,
     ) -> Result<()> {
         let _changing = self.changing.lock().await;
+        // As a rule they have missed a merge, which is no fault of the disk.
+        let is_routine = files.is_empty() && approved.iter().all(|range| self.has_nonvoter(*range));
         let (mut ids, mut deletions) = (BTreeMap::new(), WriteBatch::new());
         // A split may add a range until its parent is stopped. It has the replicas of that parent.
         let mut ranges = approved;
@@ -242,6 +247,10 @@ impl Store {
             if let Err(error) = self.start_replica(range, id, true).await {
                 self.set_damaged(range, error);
             }
+        }
+        if is_routine {
+            tracing::info!(count = ids.len(), "emptied non-voters, to fill them from snapshots");
+            return removed;
         }
         CodeProbe::DamagedReplicaEmptied.reach();
         self.repairs.replaced.fetch_add(ids.len() as u64, Ordering::Relaxed);

@@ -117,6 +117,10 @@ pub(crate) async fn answer(store: &Arc<Store>, envelope: Envelope) -> Reply {
         Message::Append(request) => {
             let entries = request.entries.iter().map(|entry| entry.log_id);
             if let Some(reason) = replica.divergence(entries.chain(request.prev_log_id)) {
+                // The repair then empties it.
+                if replica.descriptor().is_nonvoter(to) {
+                    replica.set_aside();
+                }
                 return Reply::Failed(reason);
             }
             if !request.entries.is_empty() {

@@ -55,6 +55,24 @@ fn a_leader_that_leaves_promotes_its_successor_and_transfers_to_it() {
 }
 
 #[test]
+fn a_nonvoter_is_neither_awaited_nor_promoted() {
+    let holders = [1, 2, 3, 4].map(|node| (NodeId(node), String::new()));
+    let mut range = RangeDescriptor::founding(RangeId(7), Span::all(), &holders);
+    range.replicas[3].role = ReplicaRole::NonVoter;
+    let step = |target: [u64; 3]| {
+        plan(&range, &target.map(NodeId), ReplicaId(1), |place| place.node != NodeId(4))
+    };
+    assert_eq!(step([1, 2, 3]), Step::Stop(Progress::Done));
+    assert_eq!(step([1, 2, 5]), Step::AddLearner(NodeId(5)));
+    assert_eq!(step([1, 2, 4]), Step::RemoveLearners([ReplicaId(4)].into()));
+
+    let without = RangeDescriptor::founding(RangeId(8), Span::all(), &holders[..3]);
+    let shifted = RangeDescriptor::founding(RangeId(9), Span::all(), &holders[1..]);
+    assert!(range.is_colocated_with(&without) && without.is_colocated_with(&range));
+    assert!(!range.is_colocated_with(&shifted) && !shifted.is_colocated_with(&range));
+}
+
+#[test]
 fn a_learner_outside_the_target_is_removed() {
     assert_eq!(
         next(&[1, 2, 3], &[4], &[1, 2, 3], &[]),

@@ -57,7 +57,7 @@ pub enum Question {
         pid: i32,
         signal: Signal,
     },
-    /// Answered by a list of [`RangeInfo`].
+    /// Answered by a list of [`RangeInfo`], and then by the non-voters of each, if any has some.
     Ranges,
     /// These sequences have begun anew: numbers that are still in memory are void. Answered by true.
     ForgetNumbers(Vec<u32>),
@@ -245,6 +245,22 @@ pub(crate) fn authorize_signal_to(
     Err(SqlError::new("42501", message))
 }
 
+fn encode_ranges(ranges: &[RangeInfo]) -> Bytes {
+    let nonvoters: Vec<&[u64]> = ranges.iter().map(|range| range.nonvoters.as_slice()).collect();
+    match nonvoters.iter().all(|nodes| nodes.is_empty()) {
+        true => encode(&ranges),
+        false => encode(&(ranges, nonvoters)),
+    }
+}
+
+fn decode_ranges(answer: &[u8]) -> Option<Vec<RangeInfo>> {
+    let Ok((ranges, nonvoters)) = decode::<(Vec<RangeInfo>, Vec<Vec<u64>>)>(answer) else {
+        return decode(answer).ok();
+    };
+    let both = ranges.into_iter().zip(nonvoters);
+    Some(both.map(|(range, nonvoters)| RangeInfo { nonvoters, ..range }).collect())
+}
+
 impl Server {
     /// Answers the server of another node.
     ///
@@ -254,7 +270,7 @@ impl Server {
         Ok(match decode(question)? {
             Question::Report => encode(&self.report()),
             Question::Signal { pid, signal } => encode(&self.signal_here(pid, signal)),
-            Question::Ranges => encode(&self.config.cluster_view.ranges()),
+            Question::Ranges => encode_ranges(&self.config.cluster_view.ranges()),
             Question::FileBytes(span) => encode(&self.config.cluster_view.file_bytes(&span)),
             Question::StoredBytes(spans) => encode(&self.config.cluster_view.stored_bytes(&spans)),
             Question::ForgetNumbers(sequences) => {
@@ -404,8 +420,11 @@ impl Server {
     pub(crate) async fn ranges_of_all(&self) -> Vec<RangeInfo> {
         let question = encode(&Question::Ranges);
         let others = self.other_nodes_heard();
-        let asked = others.iter().map(|node| self.ask::<Vec<RangeInfo>>(node, question.clone()));
+        let view = &self.config.cluster_view;
+        let asked =
+            others.iter().map(|node| view.ask(NodeId(node.id), question.clone(), ANSWER_TIMEOUT));
         let answers = join_all(asked).await.into_iter().flatten();
+        let answers = answers.filter_map(|answer| decode_ranges(&answer));
         let mut all: BTreeMap<u64, RangeInfo> = BTreeMap::new();
         // This node's own word comes first: somebody else may not know yet that he does not lead any more.
         for range in self.config.cluster_view.ranges().into_iter().chain(answers.flatten()) {
