@@ -8,12 +8,14 @@ pub const REPLICATION_FACTOR: &str = "replication_factor";
 pub const REPLICATION_FACTORS: &[&str] = &["1", "3", "5", "7"];
 const REPLICA_LOCALITIES: &str = "replica_localities";
 pub const LEADER_LOCALITIES: &str = "leader_localities";
+/// Needs cluster version 9.
+pub const NONVOTER_LOCALITIES: &str = "nonvoter_localities";
 /// Every node matches the localities of every rule against every other node, each second.
 const LOCALITIES_BYTES_MAX: usize = 1024;
 
 /// Whether a setting or an option of this name is part of a placement rule.
 pub fn is_placement(name: &str) -> bool {
-    [REPLICATION_FACTOR, REPLICA_LOCALITIES, LEADER_LOCALITIES].contains(&name)
+    [REPLICATION_FACTOR, REPLICA_LOCALITIES, LEADER_LOCALITIES, NONVOTER_LOCALITIES].contains(&name)
 }
 
 /// # Errors
@@ -39,6 +41,7 @@ pub(crate) fn apply(rule: &mut Rule, name: &str, value: &str) -> std::result::Re
         }
         REPLICA_LOCALITIES => rule.localities = localities()?,
         LEADER_LOCALITIES => rule.leader_localities = localities()?,
+        NONVOTER_LOCALITIES => rule.nonvoter_localities = localities()?,
         _ => {}
     }
     Ok(())

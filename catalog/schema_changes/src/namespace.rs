@@ -104,6 +104,17 @@ pub fn set_schema_owner(change: &mut CatalogChange, oid: Oid, owner: Oid) -> Res
     Ok(())
 }
 
+/// Call it before an option or a setting of this name is stored for a table or a database.
+///
+/// # Errors
+/// 55000 if it is a part of placement rules that older nodes would ignore.
+pub fn check_rule_version(change: &CatalogChange, name: &str) -> Result<()> {
+    match name == catalog::placement::NONVOTER_LOCALITIES {
+        true => change.require_upgraded("replicas that do not vote"),
+        false => Ok(()),
+    }
+}
+
 /// ALTER DATABASE/ROLE ... SET name = value; `None` resets. Zero stands for "any".
 pub fn set_setting(
     change: &mut CatalogChange,

@@ -56,10 +56,12 @@ impl fmt::Display for Localities {
 pub struct Rule {
     /// The replication factor: 1, 3, 5 or 7.
     pub replicas: usize,
-    /// No replica is added anywhere else.
+    /// No voter is added anywhere else.
     pub localities: Localities,
     /// The leader is here while a replica here can lead.
     pub leader_localities: Localities,
+    /// Each node here that has no voter has a non-voter. Ask [`Rule::wants_nonvoter`]: an empty choice means no node.
+    pub nonvoter_localities: Localities,
 }
 
 impl Rule {
@@ -69,7 +71,17 @@ impl Rule {
             replicas,
             localities: Localities::default(),
             leader_localities: Localities::default(),
+            nonvoter_localities: Localities::default(),
         }
+    }
+
+    pub fn has_nonvoters(&self) -> bool {
+        !self.nonvoter_localities.is_empty()
+    }
+
+    /// Whether a node at `locality` should have a non-voter, unless it has a voter.
+    pub fn wants_nonvoter(&self, locality: &Locality) -> bool {
+        self.has_nonvoters() && self.nonvoter_localities.admit(locality)
     }
 }
 

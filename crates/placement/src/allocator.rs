@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! repair      a voter is lost, or the rule asks for another number  ─▶ the nodes that should be the voters
+//! nonvoters   every node of the rule's localities without a voter
 //! rebalance   1. another node suits the rule, or is farther from the other replicas   ─▶ one move
 //!             2. a replica's disk is nearly full
 //!             3. a node holds more than those that could take its replica (balance.rs)
@@ -239,6 +240,23 @@ impl Allocator {
             target.extend(lost.into_iter().take(present - target.len()));
         }
         target
+    }
+
+    /// The nodes that should have non-voters, beside `voters`. Those of `present` keep theirs while they are away.
+    pub fn nonvoters(&self, rule: &Rule, voters: &[NodeId], present: &[NodeId]) -> Vec<NodeId> {
+        let is_wanted = |facts: &&NodeFacts| {
+            let is_named = rule.wants_nonvoter(&facts.locality);
+            // Gossip has no locality for a node that has been down since before this one started.
+            let may_be_named = rule.has_nonvoters()
+                && facts.status == Status::Unavailable
+                && facts.locality == Locality::default();
+            match present.contains(&facts.node) {
+                true => facts.stays() && (is_named || may_be_named),
+                false => is_named && facts.takes(Room::Low),
+            }
+        };
+        let wanted = self.nodes.iter().filter(is_wanted).map(|facts| facts.node);
+        wanted.filter(|node| !voters.contains(node)).collect()
     }
 
     /// The best move for a range that needs no repair, if any is worth its snapshot. `seed` varies the choice among

@@ -56,7 +56,7 @@ impl Census {
         Self { ranges: found.into_iter().map(|(range, _)| range).collect(), unavailable }
     }
 
-    /// How many ranges have a voter or a learner on `node`.
+    /// How many ranges have a replica of any role on `node`.
     pub fn replicas_on(&self, node: NodeId) -> usize {
         self.ranges.iter().filter(|range| range.replica_on(node).is_some()).count()
     }

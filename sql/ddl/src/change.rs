@@ -715,7 +715,10 @@ fn alter_placement(
         // Each value of a list is one choice of locality.
         SettingValue::Values(values) => Some(values.join("; ")),
     };
-    value.iter().try_for_each(|value| placement::check(name, value))?;
+    if let Some(value) = &value {
+        placement::check(name, value)?;
+        namespace::check_rule_version(change, name)?;
+    }
     namespace::set_setting(change, database, 0, name, value);
     Ok(())
 }

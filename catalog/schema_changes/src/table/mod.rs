@@ -18,7 +18,7 @@ pub mod typed;
 
 use crate::{
     AutoIncrement, CatalogChange, NewColumn, NewIndex, NewSequence, NewTable, PrimaryKeyPlacement,
-    SequenceOptions, grant, publication, sequence, types,
+    SequenceOptions, grant, namespace, publication, sequence, types,
 };
 use catalog::collation::KeyCollation;
 use catalog::conflict::RESOLUTION;
@@ -640,6 +640,9 @@ fn check_options(change: &mut CatalogChange, table: &TableDescriptor) -> Result<
     options::check(table)?;
     if table.options.iter().any(|(name, _)| name == catalog::sequence_reserves::OPTION) {
         change.require_upgraded("reserves of sequences")?;
+    }
+    for (name, _) in &table.options.plain {
+        namespace::check_rule_version(change, name)?;
     }
     if table.expiration().is_some() && table.primary_key_ordinals().is_empty() {
         change.notices_push(

@@ -436,6 +436,12 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
         "Leaders move by themselves. If this lasts, start a healthy node in those localities, or change the rule.",
         &|range| expected.has_misplaced_leader(range),
     );
+    let no_nonvoter = cause(
+        "nonvoter_localities_unmet",
+        "a non-voter missing in its nonvoter_localities",
+        "Non-voters are added by themselves. If this lasts, start or reconnect a node with free disk space in those localities, or change the rule.",
+        &|range| expected.lacks_nonvoter(range),
+    );
     let no_replica = survey.has_gap.then(|| {
         let message = format!("some keys have no replica that node {} can reach", survey.asker);
         Cause::new(
@@ -454,8 +460,9 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
             "A split takes a moment. If this lasts, bring the missing nodes back.",
         )
     });
-    [no_quorum, no_leader.or(unreported), short, behind, too_few_nodes, misplaced, led_elsewhere]
+    [no_quorum, no_leader.or(unreported), short, behind]
         .into_iter()
+        .chain([too_few_nodes, misplaced, led_elsewhere, no_nonvoter])
         .flatten()
         .collect()
 }

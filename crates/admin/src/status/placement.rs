@@ -60,6 +60,16 @@ impl<'a> Expectations<'a> {
         range.leader.is_some_and(|node| self.is_outside(node, &self.rule(range).leader_localities))
     }
 
+    /// Whether its rule names localities for non-voters, and no node is there, or one that is there has no replica that answers.
+    pub fn lacks_nonvoter(&self, range: &SurveyedRange) -> bool {
+        let rule = self.rule(range);
+        let named = self.staying.iter().filter(|(_, locality)| rule.wants_nonvoter(locality));
+        let named: Vec<u64> = named.map(|(node, _)| *node).collect();
+        let is_served =
+            |node: &u64| range.report.voters.contains(node) || range.present.contains(node);
+        rule.has_nonvoters() && (named.is_empty() || !named.iter().all(is_served))
+    }
+
     /// The highest replication factor of its keys: until it is split, a range may have keys of several rules.
     fn replicas(&self, range: &SurveyedRange) -> usize {
         let mut replicas = self.rule(range).replicas;

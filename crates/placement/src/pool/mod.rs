@@ -92,6 +92,20 @@ impl NodePool {
         self.tuning.get()?.rules.get()
     }
 
+    /// Whether the rule of `range` asks for other non-voters than that descriptor names.
+    pub fn expects_other_nonvoters(&self, range: &RangeDescriptor) -> bool {
+        let Some(rules) = self.rules() else { return false };
+        let rule = rules.at(&range.span.start);
+        if !rule.has_nonvoters() {
+            return range.nonvoters().next().is_some();
+        }
+        self.node.peers().iter().any(|peer| {
+            peer.state == NodeState::Live
+                && rule.wants_nonvoter(&peer.locality)
+                && !range.readable().any(|place| place.node == peer.node)
+        })
+    }
+
     /// Whether `node` answers now.
     pub(crate) fn is_up(&self, node: NodeId, peers: &[Peer]) -> bool {
         // A node that is alone closes no timestamps, and so hears nothing.

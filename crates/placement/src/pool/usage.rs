@@ -21,7 +21,7 @@ const SAMPLES_PER_SIZE: u64 = 8;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub node: NodeId,
-    /// Learners count too: they are the moves in flight.
+    /// Learners count too: they are the moves in flight. Non-voters do not: no move would take them away.
     pub usage: Usage,
     pub room: Room,
     /// Requests in a second to the ranges that it leads.
@@ -118,6 +118,9 @@ impl NodePool {
         };
         let (replicas, samples) = (self.node.store.groups(), self.samples.lock());
         for replica in replicas {
+            if replica.descriptor().is_nonvoter(replica.id()) {
+                continue;
+            }
             let sample = samples.get(&replica.range());
             report.usage = report.usage + sample.map_or(Usage::of_replica(0.0, 0.0), Sample::usage);
             report.requests += sample.map_or(0.0, Sample::requests);

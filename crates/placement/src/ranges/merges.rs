@@ -350,8 +350,8 @@ impl Merges {
             let is_up = |node: NodeId| node == self.node.id() || self.pool.is_up(node, &peers);
             if target.span.end != right.span.start
                 || now.span != right.span
-                || target.voters().count() != target.replicas.len()
-                || !target.replicas.iter().all(|place| is_up(place.node))
+                || target.has_learners()
+                || !target.voters().all(|place| is_up(place.node))
             {
                 return None;
             }

@@ -113,7 +113,7 @@ impl Disks {
         let keeps_up = |node: NodeId| {
             self.present.contains(&node) && (self.is_full_here || !self.full.contains(&node))
         };
-        let all_keep_up = replica.descriptor().replicas.iter().all(|place| keeps_up(place.node));
+        let all_keep_up = replica.descriptor().awaited().all(|place| keeps_up(place.node));
         let upto = replica.replicated_to(|_| true).or(all_keep_up.then_some(applied_before))?;
         (replica.log_bytes_upto(upto) >= PURGED_BYTES_MIN).then_some(upto)
     }

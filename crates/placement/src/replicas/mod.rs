@@ -3,6 +3,7 @@
 //! ```text
 //! repair.rs       replaces lost voters, and splits ranges where rules change
 //! rebalancing.rs  moves replicas for locality, disks and balance
+//! nonvoters.rs    keeps the replicas that do not vote
 //! pins.rs         carries a range to chosen nodes, and keeps it there
 //! full_disks.rs   ranges do without a node whose disk is full
 //! log_purges.rs   frees the room of Raft logs early
@@ -10,6 +11,7 @@
 
 pub(crate) mod full_disks;
 pub(crate) mod log_purges;
+mod nonvoters;
 pub(crate) mod pins;
 pub(crate) mod rebalancing;
 pub(crate) mod repair;

@@ -122,7 +122,7 @@ impl ReplicaMover {
         let mut voters = nodes.to_vec();
         voters.sort_unstable();
         let request = Request::Pin { range: descriptor.range, voters };
-        let holders = descriptor.replicas.iter().map(|place| place.node);
+        let holders = descriptor.awaited().map(|place| place.node);
         let concerned: BTreeSet<NodeId> = holders.chain(nodes.iter().copied()).collect();
         let asked: Vec<_> =
             concerned.into_iter().map(|node| self.ask_placement(node, &request)).collect();
@@ -205,7 +205,7 @@ impl ReplicaMover {
                 tracing::info!(%range, %error, "failed to move a replica");
                 // A paced snapshot may take longer than one attempt waits for it.
                 let descriptor = replica.descriptor();
-                if voters.iter().any(|node| descriptor.replica_on(*node).is_none()) {
+                if voters.iter().any(|node| descriptor.awaited().all(|place| place.node != *node)) {
                     pins.release(range, voters);
                 }
             }

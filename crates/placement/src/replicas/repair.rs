@@ -10,7 +10,7 @@
 use crate::allocator::{Allocator, RangeFacts, Status, Usage};
 use crate::boundaries::Boundaries;
 use crate::pool::rule_of;
-use crate::replicas::ReplicaMover;
+use crate::replicas::{ReplicaMover, nonvoters};
 use cluster::Peer;
 use core_domain::NodeId;
 use core_domain::placement::{REPLICAS_DEFAULT, Rules};
@@ -21,15 +21,20 @@ use replication::{RangeDescriptor, Replica};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// Ranges that are repaired at the same time: one may have to wait for a node that is silent.
 const REPAIRED_AT_ONCE: usize = 8;
 
 pub(crate) async fn run(mover: Weak<ReplicaMover>, boundaries: Weak<Boundaries>, tracker: Tracker) {
+    let mut of_nonvoters: Option<JoinHandle<()>> = None;
     loop {
         tokio::time::sleep(REPAIR_INTERVAL).await;
         let Some((mover, boundaries)) = mover.upgrade().zip(boundaries.upgrade()) else { return };
+        if of_nonvoters.as_ref().is_none_or(JoinHandle::is_finished) {
+            of_nonvoters = nonvoters::start_round(&mover);
+        }
         let round = Round {
             mover: &mover,
             boundaries: &boundaries,

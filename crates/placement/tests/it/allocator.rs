@@ -154,3 +154,20 @@ fn a_move_is_not_confirmed_once_other_leaders_have_filled_its_target() {
     allocator.add_usage(NodeId(4), Usage { replicas: 19.0, ..Usage::default() });
     assert!(!allocator.confirms(&range, &three(), &chosen));
 }
+
+#[test]
+fn nonvoters_go_to_live_nodes_of_their_rule_and_stay_while_those_are_away() {
+    let rule = Rule { nonvoter_localities: "site=shop".parse().unwrap(), ..three() };
+    let wanted = |rule: &Rule, status: Status, present: &[NodeId]| {
+        let mut all = nodes(&["site=hq", "site=hq", "site=shop", "site=hq", "site=shop"]);
+        all[4].status = status;
+        Allocator::new(all).nonvoters(rule, &[1, 2, 3].map(NodeId), present)
+    };
+    let shop = [NodeId(5)];
+    assert_eq!(wanted(&rule, Status::Live, &[NodeId(4)]), shop);
+    assert_eq!(wanted(&rule, Status::Unavailable, &shop), shop);
+    assert!(wanted(&rule, Status::Unavailable, &[]).is_empty());
+    assert!(wanted(&rule, Status::Leaving, &shop).is_empty());
+    assert!(wanted(&rule, Status::Dead, &shop).is_empty());
+    assert!(wanted(&three(), Status::Live, &shop).is_empty());
+}

@@ -72,6 +72,8 @@ fn nothing_new_is_stored_while_older_nodes_may_run() {
     psql(&server, "commit prepared 'a'");
     psql(&server, "create unlogged table u as select 1");
     refused(&server, "select lo_create(0)", "55000");
+    refused(&server, "alter table u set (nonvoter_localities = 'site=a')", "55000");
+    refused(&server, "alter database shanghai set nonvoter_localities = 'site=a'", "55000");
     refused(&server, "insert into keyed values (0, repeat('x', 4000000))", "54000");
     refused(&server, "alter publication p set (publish_unchanged_values = false)", "55000");
     assert_eq!(kinds(&server, "'p'"), format!("BR{}CBRIC", "D".repeat(40)));
