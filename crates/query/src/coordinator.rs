@@ -138,8 +138,13 @@ fn start_parts(node: &Arc<LocalNode>, pool: Arc<NodePool>) -> TxnContext {
     let quiescence = Quiescence::new(node.clone());
     let closed =
         ClosedTimestamps::start(sender.clone(), oracle.clone(), resolver.clone(), quiescence);
-    let follower_reads =
-        FollowerReads::new(sender.clone(), oracle.clone(), closed.clone(), hand_off.clone());
+    let follower_reads = FollowerReads::new(
+        sender.clone(),
+        oracle.clone(),
+        closed.clone(),
+        pool.clone(),
+        hand_off.clone(),
+    );
     let leader_reads = LeaderReads {
         sender: sender.clone(),
         oracle: oracle.clone(),

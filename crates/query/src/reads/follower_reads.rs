@@ -24,7 +24,7 @@ use core_domain::{
 use futures::future::Either;
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
-use placement::SILENCE;
+use placement::{NodePool, SILENCE};
 use replication::{Leadership, RangeDescriptor, Replica, SYSTEM_RANGE};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -43,6 +43,7 @@ pub(crate) struct FollowerReads {
     pub(super) sender: Arc<RangeSender>,
     oracle: Arc<OracleClient>,
     pub(super) closed: Arc<ClosedTimestamps>,
+    pub(super) pool: Arc<NodePool>,
     hand_off: HandOffSlot,
     /// For ranges without a replica here: when the nearest one was asked, and up to where it served.
     pub(super) served_there: Mutex<HashMap<RangeId, (Instant, Timestamp)>>,
@@ -55,10 +56,11 @@ impl FollowerReads {
         sender: Arc<RangeSender>,
         oracle: Arc<OracleClient>,
         closed: Arc<ClosedTimestamps>,
+        pool: Arc<NodePool>,
         hand_off: HandOffSlot,
     ) -> Self {
         let (served_there, own_missed) = Default::default();
-        Self { sender, oracle, closed, hand_off, served_there, own_missed }
+        Self { sender, oracle, closed, pool, hand_off, served_there, own_missed }
     }
 
     /// The lowest snapshot that is as wished, if the oracle need not be asked for it.

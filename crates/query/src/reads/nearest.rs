@@ -67,7 +67,7 @@ impl Distance {
 }
 
 impl FollowerReads {
-    /// The replicas of a range that vote, the nearest first.
+    /// The voters and non-voters of a range, the nearest first.
     fn by_distance(&self, descriptor: &RangeDescriptor) -> Vec<(Distance, ReplicaPlace)> {
         let peers: HashMap<NodeId, Peer> =
             self.sender.liveness.peers().into_iter().map(|peer| (peer.node, peer)).collect();
@@ -76,7 +76,7 @@ impl FollowerReads {
         let here = locality(self.sender.node());
         let heard = self.sender.liveness.heard();
         let mut places: Vec<(Distance, ReplicaPlace)> = descriptor
-            .voters()
+            .readable()
             .map(|place| {
                 let distance = Distance::of(here, locality(place.node), heard.get(&place.node));
                 let known = peers.get(&place.node);
@@ -93,7 +93,7 @@ impl FollowerReads {
         let own = self.sender.store.filled_replica(descriptor.range);
         let own = own.map(|_| (self.sender.node(), Duration::ZERO));
         let heard = self.sender.liveness.heard();
-        let others = descriptor.voters().filter_map(|place| {
+        let others = descriptor.readable().filter_map(|place| {
             let heard = heard.get(&place.node)?;
             let is_fit = !heard.is_silent() && !heard.vitals.is_slow && !heard.vitals.is_damaged;
             is_fit.then_some((place.node, heard.round_trip_min))
@@ -173,6 +173,11 @@ impl FollowerReads {
         let ask = |place| self.closed.served_at(place, range);
         let served = self.hedged(descriptor, Duration::ZERO, ask).await?;
         self.served_there.lock().insert(range, (Instant::now(), served));
+        // No request fails for a cached descriptor that lacks a non-voter, so nothing else would replace it.
+        if self.pool.expects_other_nonvoters(descriptor) {
+            let sender = self.sender.clone();
+            tokio::spawn(async move { sender.look_up_range(range).await });
+        }
         Some(served)
     }
 

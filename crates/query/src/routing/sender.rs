@@ -157,7 +157,7 @@ impl RangeSender {
         let mut groups = self.store.groups();
         groups.retain(|replica| {
             replica.is_rebuilding()
-                || replica.descriptor().voters().any(|place| place.replica == replica.id())
+                || replica.descriptor().readable().any(|place| place.replica == replica.id())
         });
         groups.iter().map(|replica| self.evaluator.closed(&**replica)).min()
     }
