@@ -2,6 +2,7 @@
 
 mod failover;
 mod isolation;
+mod nonvoters;
 mod online_changes;
 mod planted;
 mod regions;
