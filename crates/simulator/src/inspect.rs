@@ -5,7 +5,7 @@ use crate::world::{Machine, Process, Serving, World, sleep_ms};
 use admin::status::Health;
 use core_domain::placement::REPLICAS_DEFAULT;
 use core_domain::{Key, NodeId, Timestamp};
-use replication::{RangeDescriptor, ReplicaRole};
+use replication::RangeDescriptor;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::Cf;
@@ -65,7 +65,8 @@ fn replicas_at(nodes: &[&Serving], key: &Key) -> String {
     lines.collect::<Vec<_>>().concat()
 }
 
-/// The led ranges cover the keyspace, and each has as many intact, current voters as the machines allow.
+/// The led ranges cover the keyspace, and each has as many intact, current voters as the machines allow. Its
+/// non-voters are intact too.
 pub fn replicas_are_complete(world: &World) -> Finding {
     if let Some(machine) = world.machines().iter().find(|it| it.disk().has_damaged_file()) {
         return Err(format!("m{} has a damaged file", machine.index));
@@ -103,7 +104,7 @@ fn are_intact(descriptor: &Arc<RangeDescriptor>, nodes: &BTreeMap<NodeId, &Servi
     descriptor.replicas.iter().all(|place| {
         let replica =
             nodes.get(&place.node).and_then(|node| node.components.store.group(descriptor.range));
-        place.role == ReplicaRole::Voter
+        place.role.serves_reads()
             && replica.is_some_and(|it| {
                 it.descriptor() == *descriptor && !it.is_rebuilding() && !it.is_stopped()
             })

@@ -7,11 +7,19 @@ use crate::schedule::ClusterPlan;
 use crate::session::{Result, Session, require};
 use crate::world::sleep_ms;
 use core_domain::fail_points::FailPoint;
+use core_domain::placement::REPLICAS_DEFAULT;
 use serde::{Deserialize, Serialize};
+
+const NONVOTERS: &str = "nonvoter_localities";
+/// A rule takes about so long to split its table off and to add non-voters.
+const NONVOTERS_PLACED_MS: u64 = 3000;
 
 #[derive(Serialize, Deserialize)]
 pub struct Ranges {
     zones: usize,
+    /// Some nodes have no voter of a range.
+    #[serde(default)]
+    has_spare_nodes: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -51,7 +59,7 @@ impl Workload for Ranges {
     type Operation = Operation;
 
     fn choose(_: &mut Dice, cluster: &ClusterPlan) -> Option<Self> {
-        Some(Self { zones: cluster.zones })
+        Some(Self { zones: cluster.zones, has_spare_nodes: cluster.nodes > REPLICAS_DEFAULT })
     }
 
     fn operation(&self, dice: &mut Dice, at_ms: u64) -> Operation {
@@ -62,6 +70,11 @@ impl Workload for Ranges {
             13..=17 => {
                 let range = if dice.chance(40) { 0 } else { dice.index(60) };
                 Operation::TransferLeader { range, voter: dice.index(60) }
+            }
+            19 if self.has_spare_nodes => {
+                let rule = format!("{NONVOTERS} = 'zone=z{}'", dice.index(self.zones));
+                let lasts_ms = NONVOTERS_PLACED_MS + dice.scaled(100..=3000);
+                Operation::Rule { table, part, rule, lasts_ms }
             }
             18 | 19 => {
                 let rule = dice.pick(&[
@@ -109,7 +122,7 @@ impl Workload for Ranges {
                 let set = session.run(&format!("ALTER TABLE {leaf} SET ({rule})")).await;
                 sleep_ms(lasts_ms).await;
                 // A cluster with a rule that it cannot meet is not healthy.
-                session.insist(&reset(&leaf)).await?;
+                session.insist(&reset(&leaf, &rule)).await?;
                 set?;
             }
             Operation::CompareReplicas => {
@@ -122,6 +135,9 @@ impl Workload for Ranges {
     }
 }
 
-fn reset(table: &str) -> String {
+fn reset(table: &str, rule: &str) -> String {
+    if rule.starts_with(NONVOTERS) {
+        return format!("ALTER TABLE {table} RESET ({NONVOTERS})");
+    }
     format!("ALTER TABLE {table} RESET (replication_factor, leader_localities, replica_localities)")
 }
