@@ -16,6 +16,8 @@ pub(crate) struct Causality {
     pub(crate) dots: Vec<core_domain::token::Dot>,
     /// How long the statement that is about to begin has waited for these.
     pub(crate) dots_awaited: Duration,
+    /// A snapshot that has the writes of every dot that has left `dots`.
+    pub(crate) dots_merged_at: Timestamp,
     pub(crate) token_published: Timestamp,
     /// By table: the storage to which this session has written provisionally.
     pub(crate) written_storage: BTreeMap<Oid, TableId>,

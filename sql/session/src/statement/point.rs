@@ -246,7 +246,9 @@ fn point_question(
         }
     };
     let wish = begin::read_wish(session, &plan);
-    if !session.causal.dots.is_empty() && wish.level != ConsistencyLevel::Eventual {
+    if (!session.causal.dots.is_empty() && wish.level != ConsistencyLevel::Eventual)
+        || begin::meets_rewrites(session, &plan)
+    {
         return None;
     }
     Some(Question { plan, key, wish, types })

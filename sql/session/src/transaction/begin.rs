@@ -322,17 +322,20 @@ pub(crate) async fn await_own_hints(session: &mut Session) -> SqlResult<()> {
 /// a table waits for the merge, and reads the table as of then or later.
 async fn follow_rewrites(session: &mut Session, plan: &VersionedPlan) -> SqlResult<()> {
     let rewritten = session.causal.rewritten(plan.descriptors());
-    let is_pending = !session.causal.dots.is_empty();
-    if is_pending && !rewritten.is_empty() {
+    if !session.causal.dots.is_empty() && !rewritten.is_empty() {
         await_own_hints(session).await?;
     }
     for table in rewritten {
         session.causal.written_storage.remove(&table);
-        if is_pending {
-            session.causal.merged_at.insert(table, session.causal.seen);
-        }
+        session.causal.merged_at.insert(table, session.causal.dots_merged_at);
     }
     Ok(())
+}
+
+/// Whether `plan` has to go through [`follow_rewrites`] before it reads.
+pub(crate) fn meets_rewrites(session: &Session, plan: &VersionedPlan) -> bool {
+    !session.causal.written_storage.is_empty()
+        && !session.causal.rewritten(plan.descriptors()).is_empty()
 }
 
 /// The guarantee that this session asks for when it reads.

@@ -70,6 +70,7 @@ pub(super) async fn await_dots(session: &mut Session) -> SqlResult<()> {
         match timeout_at(deadline, seen_drained(&session.server, dot)).await {
             Ok(Ok(Some(snapshot))) => {
                 session.causal.dots.pop();
+                session.causal.dots_merged_at = snapshot;
                 session.causal.token_published = Timestamp::ZERO;
                 session.causal.saw(&session.server, snapshot);
             }
