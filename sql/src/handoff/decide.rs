@@ -10,10 +10,9 @@ use super::record::{ConflictRecord, RECORDED_BYTES_MAX, Sides};
 use super::rows::{RowChange, copy_columns, fill_defaults, same};
 use catalog::conflict::{Conflict, Strategy, Verdict};
 use catalog::policy::PolicyDescriptor;
-use catalog::rows::{RowView, Slot};
 use catalog::{Catalog, Resolution};
 use core_domain::token::Dot;
-use core_domain::{Hint, HintChange, Key, Timeline, Timestamp, Value};
+use core_domain::{Hint, HintChange, Key, Timeline, Timestamp};
 use executor::execution::ExecContext;
 use executor::large_values::has_externals;
 use executor::table_code::TableCode;
@@ -70,11 +69,12 @@ impl Change {
             (target.decode(seen, ctx)?, target.decode(change.value.as_ref(), ctx)?);
         let (code, rewritten_at) = (target.code.clone(), target.rewritten_at());
         let key = target.key(&change.key, ours.as_ref().or(before.as_ref()))?;
-        let (unknown, [stored_before, stored_ours]) = if rewritten_at.is_some() {
+        let unknown = [target.unknown(), target.absent(change.value.as_ref())?].concat();
+        let [stored_before, stored_ours] = if rewritten_at.is_some() {
             let encode = |row: &Option<Row>| row.as_ref().map(|row| code.encoder.encode(row));
-            (target.unknown(), [&before, &ours].map(encode))
+            [&before, &ours].map(encode)
         } else {
-            (absent_columns(&code, change.value.as_ref())?, [seen.cloned(), change.value.clone()])
+            [seen.cloned(), change.value.clone()]
         };
         let sides = Sides { before: stored_before, ours: stored_ours, theirs: None };
         let (seen_at, unset) = (change.seen.as_ref().map(|seen| seen.at), target.unset());
@@ -254,14 +254,6 @@ fn differs_for_policies(
             .filter_map(|id| code.table.ordinal(table.column_in(*id, &code.table)))
             .any(|at| !expr::is_identical(&before[at], &theirs[at]))
     })
-}
-
-/// The ordinals of the columns that were added after `row` was written.
-fn absent_columns(code: &TableCode, row: Option<&Value>) -> SqlResult<Vec<usize>> {
-    let Some(row) = row else { return Ok(Vec::new()) };
-    let view = RowView::new(row)?;
-    let is_absent = |at: &usize| matches!(view.slot(code.slot(*at)), Ok(Slot::Absent));
-    Ok((0..code.width()).filter(is_absent).collect())
 }
 
 /// Whether the writer of `hint` saw what was written by `dot`, which was not in its table by then.

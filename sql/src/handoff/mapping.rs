@@ -182,7 +182,25 @@ impl Target {
         self.ordinals(|source| source.is_none_or(|own| matches!(own.origin, Origin::Constant(_))))
     }
 
-    /// Those of them that it leaves NULL.
+    /// The ordinals of the columns that were added to its own storage after `row` was written.
+    ///
+    /// # Errors
+    /// The row is damaged.
+    pub fn absent(&self, row: Option<&Value>) -> SqlResult<Vec<usize>> {
+        let Some(row) = row else { return Ok(Vec::new()) };
+        let view = RowView::new(row)?;
+        let is_absent = |slot: usize| matches!(view.slot(slot), Ok(Slot::Absent));
+        if self.conversion.is_none() {
+            let all = 0..self.code.width();
+            return Ok(all.filter(|at| is_absent(self.code.slot(*at))).collect());
+        }
+        Ok(self.ordinals(|source| match source.map(|own| &own.origin) {
+            Some(Origin::Stored(column, _)) => is_absent(slot_of(column)),
+            Some(Origin::Constant(_)) | None => false,
+        }))
+    }
+
+    /// The ordinals of the columns that a converted row leaves NULL.
     pub fn unset(&self) -> Vec<usize> {
         self.ordinals(|source| source.is_none())
     }

@@ -171,6 +171,23 @@ fn provisional_writes_survive_rewrites(site: Site) {
 }
 
 #[apply(simulated_cluster!)]
+fn a_provisional_update_keeps_a_column_that_was_filled_before_a_rewrite(site: Site) {
+    let setup = format!(
+        "CREATE TABLE t (id int PRIMARY KEY, n int) {LATER_WINS}; INSERT INTO t VALUES (1, 0)"
+    );
+    let (mut cluster, mut writer) = start(site, &setup);
+    let central = [
+        "ALTER TABLE t ADD note text",
+        "UPDATE t SET note = 'filled'",
+        "ALTER TABLE t ALTER n TYPE bigint",
+    ];
+    diverge(&mut cluster, &mut writer, &["UPDATE t SET n = 1"], &central);
+    let mut reader = merged(&cluster);
+    assert_eq!(reader.rows("SELECT concat_ws(' ', n, note) FROM t"), ["1 filled"]);
+    assert_eq!(value(&mut reader, OPEN), "0");
+}
+
+#[apply(simulated_cluster!)]
 fn a_provisional_write_that_cannot_be_applied_is_an_open_conflict(site: Site) {
     let tables = ["emptied", "gone", "kept", "narrowed", "scaled"];
     let create = |name| format!("CREATE TABLE {name} (id int PRIMARY KEY, n bigint) {LATER_WINS}");
