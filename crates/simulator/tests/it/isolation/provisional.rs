@@ -1,6 +1,6 @@
 //! Provisional writes of an isolated node meet triggers, partitions, policies, and the schema changes of the others.
 
-use super::cluster::{A, B, Cluster, Fault};
+use super::cluster::{A, B, C, Cluster, Fault};
 use crate::value;
 use simulator::script::{Site, apply, sleep};
 use simulator::simulated_cluster;
@@ -108,6 +108,11 @@ fn a_merge_leaves_alone_the_rows_that_policies_may_hide(site: Site) {
          ALTER TABLE doc ENABLE ROW LEVEL SECURITY; CREATE POLICY own ON doc USING (tenant = current_user)"
     );
     let (mut cluster, mut writer) = start(site, &setup);
+    // Policies bind no role otherwise.
+    cluster.session(C).commit("ALTER SYSTEM SET privileges = 'enforced'");
+    for node in [A, B, C] {
+        cluster.session(node).until("SHOW privileges", "enforced");
+    }
     writer.run("SET ROLE ann");
     let local = [
         "UPDATE doc SET n = n + 1 WHERE id = 1",
