@@ -341,6 +341,8 @@ pub struct Network {
     pub wanted: watch::Receiver<u64>,
     /// The index after the last entry that was appended to the log.
     pub appended: watch::Receiver<u64>,
+    /// Non-voters get no entries before this index.
+    pub overdue_end: Arc<AtomicU64>,
 }
 
 /// From one replica to another.
@@ -354,6 +356,7 @@ pub struct Link {
     early_term: Arc<AtomicU64>,
     wanted: watch::Receiver<u64>,
     appended: watch::Receiver<u64>,
+    overdue_end: Arc<AtomicU64>,
     /// Of a link for heartbeats.
     pulse: Option<Arc<Pulse>>,
     /// The last entry that the follower has acknowledged over this link, and to which leader.
@@ -376,6 +379,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             early_term: self.early_term.clone(),
             wanted: self.wanted.clone(),
             appended: self.appended.clone(),
+            overdue_end: self.overdue_end.clone(),
             pulse: None,
             acknowledged: None,
             missing_since: None,
@@ -388,6 +392,10 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 impl Link {
+    fn is_to_nonvoter(&self) -> bool {
+        self.machine.descriptor().is_nonvoter(self.target)
+    }
+
     fn envelope(&self, message: Message) -> Envelope {
         Envelope { node: self.place.node, range: self.range, to: self.target, message }
     }
@@ -409,7 +417,7 @@ impl Link {
         live: &LiveSnapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // A non-voter may be away for long. No chunk is read for it, or counted toward the rate limit, until it answers.
-        if self.machine.descriptor().is_nonvoter(self.target) {
+        if self.is_to_nonvoter() {
             self.send(Message::Survey, SNAPSHOT_CHUNK_TIMEOUT).await?;
         }
         let id = core_domain::random();

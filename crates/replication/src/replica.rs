@@ -782,6 +782,7 @@ async fn run(
         pulse: pulse.clone(),
         wanted: heard,
         appended: log.appended.subscribe(),
+        overdue_end: log.overdue_end.clone(),
     };
     let enable_elect = !is_marked_for_rebuild(&*around.engine, range)?;
     let config = Arc::new(openraft::Config { enable_elect, ..tuning.raft_config(range)? });

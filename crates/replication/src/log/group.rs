@@ -24,6 +24,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use storage::{Cf, Engine, IterOptions};
 use tokio::sync::{Notify, watch};
@@ -49,6 +50,8 @@ pub struct GroupLog {
     written: Notify,
     /// The index after the entry that was appended last.
     pub(crate) appended: watch::Sender<u64>,
+    /// A purge of the entries before this index is overdue, so non-voters get no more of them.
+    pub(crate) overdue_end: Arc<AtomicU64>,
     /// When the latest fsync of its entries ran, for traces.
     pub(crate) last_sync: Mutex<Option<Range<std::time::Instant>>>,
 }
@@ -99,8 +102,9 @@ impl GroupLog {
         scan_entries(&*engine, range, &mut tail)?;
         tail.written = tail.last.index();
         let (tail, written, last_sync) = (Mutex::new(tail), Notify::new(), Mutex::default());
-        let appended = watch::Sender::new(0);
-        Ok(Arc::new(Self { range, engine, writer, tail, written, appended, last_sync }))
+        let (appended, overdue_end) = (watch::Sender::new(0), Arc::default());
+        let log = Self { range, engine, writer, tail, written, appended, overdue_end, last_sync };
+        Ok(Arc::new(log))
     }
 
     pub fn range(&self) -> RangeId {

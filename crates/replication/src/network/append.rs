@@ -5,6 +5,7 @@ use super::{Link, encode_one, unexpected};
 use crate::raft_types::{LogId, TypeConfig, Vote};
 use bytes::Bytes;
 use cluster::TransportError;
+use openraft::LogIdOptionExt;
 use openraft::errors::{RPCError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
@@ -35,6 +36,11 @@ impl Link {
             return Err(unreachable("replication is paused: no quorum answers, or the disk hangs"));
         }
         let (vote, previous) = (request.vote, request.prev_log_id);
+        // openraft purges no entry that a stream has yet to send. After an error it does, and sends a snapshot.
+        let is_overdue = previous.next_index() < self.overdue_end.load(Ordering::Relaxed);
+        if is_overdue && !request.entries.is_empty() && self.is_to_nonvoter() {
+            return Err(unreachable("the non-voter is too far behind: it needs a snapshot"));
+        }
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         let message = match self.peers.lease_length.shortened() {
             Some(lease) => Message::AppendWithLease { request, lease },

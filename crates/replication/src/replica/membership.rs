@@ -24,6 +24,7 @@ use cluster::Peer;
 use core_domain::{Generation, LogSequenceNumber, NodeId, ReplicaId};
 use openraft::{ChangeMembers, LogIdOptionExt, ServerState};
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Each step changes the descriptor, so this only stops a plan that turns in circles.
@@ -33,6 +34,8 @@ const LEARNER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const ORDER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a change waits until those who are gone by it have heard so: others may be silent.
 const ORDER_PATIENCE: Duration = Duration::from_millis(500);
+/// How long a purge waits for a non-voter that still needs the entries.
+const PURGE_PATIENCE: Duration = Duration::from_secs(1);
 /// After these, the usual timeouts of elections decide.
 const FIRST_CAMPAIGNS_MAX: u32 = 8;
 const FIRST_CAMPAIGN_TIMEOUT: Duration = Duration::from_millis(60);
@@ -401,7 +404,14 @@ impl Replica {
         let built = wait().metrics(|m| m.snapshot.index() >= Some(upto), "snapshot").await;
         built.map_err(|error| self.stopped(error))?;
         trigger.purge_log(upto).await.map_err(|fatal| self.stopped(fatal))?;
-        let purged = wait().metrics(|m| m.purged.index() >= Some(upto), "purged").await;
+        let is_purged = |m: &Metrics| m.purged.index() >= Some(upto);
+        if self.descriptor().nonvoters().next().is_some() {
+            let briefly = running.raft.wait(Some(PURGE_PATIENCE));
+            if briefly.metrics(is_purged, "purged").await.is_err() {
+                running.log.overdue_end.fetch_max(upto + 1, Ordering::Relaxed);
+            }
+        }
+        let purged = wait().metrics(is_purged, "purged").await;
         purged.map(|_| ()).map_err(|error| self.stopped(error))
     }
 
