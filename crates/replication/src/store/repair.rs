@@ -11,7 +11,7 @@
 //!
 //! Nothing is deleted until every other voter of every such range has said that it is intact, and one of them that it is
 //! undamaged. A node announces its intention before it asks, and yields to any other that has announced one. So two nodes never
-//! empty replicas of one range together. A non-voter asks no other node, since no quorum needs it.
+//! empty replicas of one range together. For a non-voter, which no quorum needs, one sound voter is enough.
 
 use crate::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::error::{ReplicationError, Result, storage_error};
@@ -177,9 +177,6 @@ impl Store {
         if self.group(range).is_some_and(|own| own.descriptor().span.is_empty()) {
             return Ok(());
         }
-        if self.has_nonvoter(range) {
-            return Ok(());
-        }
         let mut places = self.peers().known_places();
         places.retain(|place| place.node != self.node());
         let asked = places.iter().map(|place| async move {
@@ -191,6 +188,13 @@ impl Store {
             }
         });
         let answers: Vec<Soundness> = join_all(asked).await.into_iter().flatten().collect();
+        let is_source = |answer: &Soundness| {
+            let is_voter = answer.descriptor.voters().any(|place| place.replica == answer.replica);
+            is_voter && answer.is_intact && !answer.is_damaged
+        };
+        if self.has_nonvoter(range) && answers.iter().any(is_source) {
+            return Ok(());
+        }
         let own = self.group(range).map(|replica| replica.descriptor());
         obstacle(self.node(), own.as_deref(), &answers)
             .map_or(Ok(()), |reason| Err(ReplicationError::Refused(format!("{range} {reason}"))))
