@@ -113,6 +113,11 @@ impl Link {
     /// Tells the follower's node that it has lost writes. It must know before it is sent entries
     /// again: these may create replicas that have voted before.
     async fn report_reversion(&mut self) -> Result<(), RPCError<TypeConfig>> {
+        // A non-voter has promised nothing, and is emptied whenever it misses a merge.
+        if self.is_to_nonvoter() {
+            self.acknowledged = None;
+            return Ok(());
+        }
         let Reply::Noted { is_news } = self.send(Message::Reverted, self.append_timeout).await?
         else {
             return Err(unexpected());

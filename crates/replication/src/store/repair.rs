@@ -220,7 +220,8 @@ impl Store {
             .barrier()
             .await
             .map_err(|error| ReplicationError::Storage(error.to_string()))?;
-        let mut records = self.note_replacement();
+        // After that note the node ignores news of lost writes, which its voters must still hear.
+        let mut records = if is_routine { WriteBatch::new() } else { self.note_replacement() };
         for (range, id) in &ids {
             id.iter().for_each(|id| {
                 records.put(
