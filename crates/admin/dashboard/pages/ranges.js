@@ -5,7 +5,7 @@ import { badge, bar, card, choice, empty, h, heading, search, show, table } from
 import * as format from "../format.js";
 
 const PAGE_ROWS = 50;
-const ROLES = ["leader", "follower", "learner", "missing"];
+const ROLES = ["leader", "follower", "nonvoter", "learner", "missing"];
 const ORDERS = {
   key: () => 0,
   load: (a, b) => b.requests_per_second - a.requests_per_second,

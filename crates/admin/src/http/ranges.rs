@@ -43,6 +43,7 @@ enum Role {
     Leader,
     Follower,
     Learner,
+    NonVoter,
     /// The range has a replica there that does not answer.
     Missing,
 }
@@ -76,7 +77,10 @@ pub(crate) async fn of(
             (false, false) => None,
             _ if range.leader == Some(*node) => Some(Role::Leader),
             (true, _) if range.present.contains(node) => Some(Role::Follower),
-            (false, true) if survey.is_heard(*node) => Some(Role::Learner),
+            (false, true) if survey.is_heard(*node) => match range.nonvoters.contains(node) {
+                true => Some(Role::NonVoter),
+                false => Some(Role::Learner),
+            },
             _ => Some(Role::Missing),
         };
         Some(Range {

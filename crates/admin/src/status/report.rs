@@ -44,6 +44,9 @@ pub(crate) struct Supplement {
     pub causes: Vec<Cause>,
     /// By each range that is led here, the voters that have not caught up with its log. No entry if all have.
     pub behind: BTreeMap<u64, Vec<u64>>,
+    /// By each range with a replica here, which of its learners are non-voters. No entry if none is.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub nonvoters: BTreeMap<u64, Vec<u64>>,
     /// The node has been told to stop. Gossip says so later, and never of a decommissioned node.
     pub is_draining: bool,
     /// `None` from a node of format 7.
@@ -138,6 +141,7 @@ impl Reporter {
                 protection: Some(Protection::of(node)),
                 history: Vec::new(),
                 behind: node.store.groups().iter().filter_map(|it| voters_behind(it)).collect(),
+                nonvoters: node.store.groups().iter().filter_map(|it| nonvoters_of(it)).collect(),
                 is_draining: self.is_draining.load(Ordering::Acquire),
             },
         }
@@ -171,6 +175,12 @@ impl Reporter {
             detail,
         }
     }
+}
+
+fn nonvoters_of(replica: &Replica) -> Option<(u64, Vec<u64>)> {
+    let descriptor = replica.descriptor();
+    let nodes: Vec<u64> = descriptor.nonvoters().map(|place| place.node.0).collect();
+    (!nodes.is_empty()).then_some((descriptor.range.0, nodes))
 }
 
 fn voters_behind(leader: &Replica) -> Option<(u64, Vec<u64>)> {

@@ -49,6 +49,8 @@ pub(crate) struct SurveyedRange {
     pub present: Vec<u64>,
     /// The nodes whose replica has not caught up with the leader's log, or has missed a change of the range.
     pub behind: Vec<u64>,
+    /// Those of the report's learners that are non-voters.
+    pub nonvoters: Vec<u64>,
 }
 
 /// The nodes that the registry, the replicas here or gossip name. None is heard yet.
@@ -108,7 +110,10 @@ impl Survey {
             let outdated = heard.clone().filter(|(_, range)| range.generation < best.generation);
             let behind =
                 outdated.map(|(node, _)| node.id).chain(slow.into_iter().flatten().copied());
+            let nonvoters =
+                node.report.as_ref().and_then(|own| own.supplement.nonvoters.get(&best.id));
             Some(SurveyedRange {
+                nonvoters: nonvoters.cloned().unwrap_or_default(),
                 behind: behind.collect(),
                 report: (*best).clone(),
                 leader: (node.is_heard && best.leads_in.is_some()).then_some(node.id),
