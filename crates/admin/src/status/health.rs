@@ -438,9 +438,9 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
     );
     let no_nonvoter = cause(
         "nonvoter_localities_unmet",
-        "a non-voter missing in its nonvoter_localities",
-        "Non-voters are added by themselves. If this lasts, start or reconnect a node with free disk space in those localities, or change the rule.",
-        &|range| expected.lacks_nonvoter(range),
+        "a non-voter missing in its nonvoter_localities, or one outside them",
+        "Non-voters are added and removed by themselves. If this lasts, start or reconnect a node with free disk space in those localities, or change the rule.",
+        &|range| expected.lacks_nonvoter(range) || expected.has_misplaced_nonvoter(range),
     );
     let no_replica = survey.has_gap.then(|| {
         let message = format!("some keys have no replica that node {} can reach", survey.asker);

@@ -70,6 +70,13 @@ impl<'a> Expectations<'a> {
         rule.has_nonvoters() && (named.is_empty() || !named.iter().all(is_served))
     }
 
+    /// Whether a node outside its rule still has a non-voter.
+    pub fn has_misplaced_nonvoter(&self, range: &SurveyedRange) -> bool {
+        let is_rule_known = self.rules.is_some() && range.report.detail.is_some();
+        let mut localities = range.nonvoters.iter().filter_map(|node| self.staying.get(node));
+        is_rule_known && localities.any(|locality| !self.rule(range).wants_nonvoter(locality))
+    }
+
     /// The highest replication factor of its keys: until it is split, a range may have keys of several rules.
     fn replicas(&self, range: &SurveyedRange) -> usize {
         let mut replicas = self.rule(range).replicas;
