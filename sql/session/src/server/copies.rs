@@ -82,6 +82,7 @@ impl Server {
     }
 
     /// Whether no copy has more replicas outside its localities than its table. Those of the table may be too few.
+    /// A copy may have non-voters only where its table has.
     pub(super) async fn are_within(&self, moves: &[(Span, Span, &Localities)]) -> bool {
         let (nodes, ranges) = (self.config.cluster_view.nodes(), self.ranges_of_all().await);
         let outside = |span: &Span, localities: &Localities| {
@@ -94,8 +95,14 @@ impl Server {
             let replicas = holding.map(|range| range.voters.iter().chain(&range.learners));
             replicas.map(|ids| ids.filter(|id| !is_admitted(**id)).count()).max()
         };
+        let nonvoters = |span: &Span| -> Vec<u64> {
+            let holding = ranges.iter().filter(|range| range.span.overlaps(span));
+            holding.flat_map(|range| range.nonvoters.iter().copied()).collect()
+        };
         moves.iter().all(|(copy, table, localities)| {
+            let allowed = nonvoters(table);
             outside(copy, localities).is_some_and(|own| Some(own) <= outside(table, localities))
+                && nonvoters(copy).iter().all(|node| allowed.contains(node))
         })
     }
 }
