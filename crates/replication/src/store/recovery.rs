@@ -13,8 +13,8 @@ use crate::descriptor::{RangeDescriptor, SYSTEM_RANGE};
 use crate::error::{ReplicationError, Result, storage_error};
 use crate::log::format::{self, Tag};
 use crate::log::group::GroupLog;
-use crate::raft_types::{Entry, Membership, Place, Vote, log_id};
-use crate::replica::Leadership;
+use crate::raft_types::{Entry, LogId, Membership, Place, Vote, log_id};
+use crate::replica::{Leadership, Replica};
 use crate::store::Store;
 use core_domain::{Key, NodeId, RangeId, ReplicaId, Span};
 use openraft::entry::RaftEntry;
@@ -35,7 +35,7 @@ pub struct Survivor {
     pub node: NodeId,
     pub replica: ReplicaId,
     pub descriptor: RangeDescriptor,
-    /// The term and the index of its last entry.
+    /// The term and the index of the last entry that it would keep as the only voter.
     pub last: (u64, u64),
     /// By the newest membership in its log: one set, or two during a change.
     pub voters: Vec<BTreeSet<ReplicaId>>,
@@ -143,14 +143,20 @@ fn merged_away<'a>(replicas: &[&'a Survivor], survivors: &[Survivor]) -> Option<
     survivors.iter().any(|one| one.descriptor.supersedes(newest)).then_some(&newest.span.start)
 }
 
+/// A non-voter keeps only what it has applied. The rest of its log may hold a merge with a range that it has not frozen, and as
+/// the only voter it could neither apply that entry nor get a snapshot.
+fn last_kept(replica: &Replica, log: &GroupLog) -> Option<LogId> {
+    let applied = replica.running().machine.applied();
+    if replica.descriptor().is_nonvoter(replica.id()) { applied } else { log.last().max(applied) }
+}
+
 impl Store {
     /// The replicas that run here.
     pub async fn survivors(&self) -> Vec<Survivor> {
         let mut survivors = Vec::new();
         for replica in self.groups() {
             let Ok(report) = replica.report().await else { continue };
-            let running = replica.running();
-            let last = running.log.last().max(running.machine.applied());
+            let last = last_kept(&replica, &replica.running().log);
             survivors.push(Survivor {
                 node: self.node(),
                 replica: replica.id(),
@@ -182,11 +188,11 @@ impl Store {
             .map_err(|error| ReplicationError::Storage(error.to_string()))?;
         let (id, applied) = (replica.id(), replica.running().machine.applied());
         let log = GroupLog::open(range, self.engine().clone(), self.writer.clone())?;
-        let last = log.last().max(applied);
+        let last = last_kept(&replica, &log);
         let term = 1 + log
             .vote()
             .map_or(0, |vote| vote.leader_id.term)
-            .max(last.map_or(0, |last| last.leader_id.term));
+            .max(log.last().max(applied).map_or(0, |last| last.leader_id.term));
         let nodes =
             BTreeMap::from([(id, Place { node: self.node(), address: address.to_owned() })]);
         let membership = Membership::new(vec![BTreeSet::from([id])], nodes)
@@ -196,6 +202,13 @@ impl Store {
         let mut batch = WriteBatch::new();
         if let Some(applied) = applied.filter(|applied| Some(*applied) > log.last()) {
             batch.put(Cf::Raft, format::key(range, Tag::Purged), format::seal(&applied));
+        }
+        if last < log.last() {
+            for index in entry.index() + 1..log.last().next_index() {
+                batch.delete(Cf::Raft, format::entry_key(range, index));
+            }
+            // It may name a deleted entry as synced or committed.
+            batch.delete(Cf::Raft, format::key(range, Tag::Position));
         }
         batch.put(Cf::Raft, format::entry_key(range, entry.index()), format::encode_entry(&entry));
         batch.put(Cf::Raft, format::key(range, Tag::Vote), format::seal(&Vote::new(term, id)));
@@ -231,6 +244,7 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::descriptor::ReplicaRole;
 
     fn span(start: &str, end: &str) -> Span {
         Span::new(start.as_bytes().into(), end.as_bytes().into())
@@ -303,6 +317,21 @@ mod tests {
         ];
         let promoted = vec![(NodeId(1), RangeId(2), span("c", "m"))];
         assert_eq!(plan(&survivors), Ok(RecoveryPlan { promoted, ..Default::default() }));
+    }
+
+    #[test]
+    fn a_nonvoter_is_promoted_only_if_it_has_more_than_the_voters() {
+        let promoted = |index| {
+            let holders = [1, 2, 3, 4].map(|node| (NodeId(node), String::new()));
+            let mut descriptor = RangeDescriptor::founding(SYSTEM_RANGE, span("", ""), &holders);
+            descriptor.replicas[3].role = ReplicaRole::NonVoter;
+            let survivors = [(1, 9), (4, index)].map(|(node, index)| Survivor {
+                descriptor: descriptor.clone(),
+                ..survivor(node, 1, span("", ""), &[1, 2, 3], (1, index))
+            });
+            plan(&survivors).unwrap().promoted[0].0
+        };
+        assert_eq!([9, 10].map(promoted), [NodeId(1), NodeId(4)]);
     }
 
     #[test]
