@@ -11,8 +11,8 @@
 use super::batch::Records;
 use super::state::State;
 use super::{overtaken, refusal};
+use catalog::conflict::has_strategy;
 use core_domain::{Timestamp, prepared};
-use executor::write::provisional::resolves;
 use jobs::{Task, store};
 use session::Server;
 use sql_base::records;
@@ -88,12 +88,10 @@ async fn expect_no_provisional_writes(
     }
     let Some(node) = unheard.first() else { return Ok(()) };
     let catalog = server.catalog.refresh().await?;
-    for table in catalog.tables() {
-        if resolves(&catalog, table.oid)? {
-            return Err(refusal(format!(
-                "node {node} of the old primary does not answer, and may have provisional writes"
-            )));
-        }
+    if catalog.tables().any(|table| has_strategy(table, &catalog)) {
+        return Err(refusal(format!(
+            "node {node} of the old primary does not answer, and may have provisional writes"
+        )));
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use super::{overtaken, refusal};
 use catalog::{Catalog, ObjectKey, RowKey, TableDescriptor, persistence};
 use core_domain::history::encode_hold;
 use core_domain::standby::{read_only_key, standby_hold_key};
-use core_domain::{Key, KvTransaction, WaitPolicy, record};
+use core_domain::{KvTransaction, WaitPolicy, record};
 use executor::number_blocks;
 use executor::sequence::resets::{LockedSequence, Reset};
 use session::Server;
@@ -52,11 +52,11 @@ async fn void_cached_numbers(server: &Server, txn: &dyn KvTransaction) -> SqlRes
     let wait = WaitPolicy::Wait(None);
     let known = server.lock_catalog(txn, wait).await?;
     let next_row_id = number_blocks::advance(txn, |next| next).await?;
-    let sequences: Vec<(u32, Key)> = known.sequences().map(|own| (own.oid, own.key())).collect();
-    for (oid, key) in sequences {
-        let locked = LockedSequence::lock(txn, oid, key, wait).await?;
+    let sequences: Vec<_> = known.sequences().cloned().collect();
+    for sequence in sequences {
+        let locked = LockedSequence::lock(txn, sequence.oid, sequence.key(), wait).await?;
         if let Some(state) = locked.state {
-            locked.reset(state, Reset::Setval)?;
+            locked.reset(&sequence, state, Reset::Setval)?;
         }
     }
     Ok(raised_counters(&known, next_row_id))
