@@ -15,6 +15,7 @@ mod scope;
 mod sequence_values;
 pub(crate) mod set_config;
 mod sizes;
+mod standby_functions;
 mod virtual_context;
 
 pub(crate) use scope::CatalogScope;

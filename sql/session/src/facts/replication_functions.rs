@@ -1,14 +1,13 @@
 //! The SQL functions of logical replication. As in PostgreSQL, those on slots take effect at once, whatever becomes of the
 //! caller's transaction.
 
-use super::Facts;
+use super::{Facts, standby_functions};
 use crate::server::services::SlotRead;
 use crate::session_core::identity::require_replication;
 use catalog::publishing;
 use core_domain::Timestamp;
 use datum::{Datum, Lsn};
 use executor::change_log::{Record, log_of};
-use expr::session_facts::StandbyCall;
 use expr::{ReplicationCall, SessionFacts};
 use sql_base::{Row, records};
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -32,7 +31,7 @@ impl Facts {
         let feeds = server.services.feeds.get()?;
         let row = match call {
             C::PublishedTables(names) => return self.published_tables(names),
-            C::Standby(call) => return self.call_standby(call),
+            C::Standby(call) => return standby_functions::call(self, call),
             C::Changes { slot, upto, count, options, consumes } => {
                 let request = SlotRead { slot, upto, count, options: &options, consumes };
                 let check_cancel = || self.check_cancel();
@@ -82,20 +81,6 @@ impl Facts {
             }
         };
         Ok(vec![row])
-    }
-
-    fn call_standby(&self, call: StandbyCall<'_>) -> SqlResult<Vec<Row>> {
-        if !matches!(call, StandbyCall::ReplayTime) {
-            self.scope
-                .authority
-                .rights
-                .require_superuser("use the functions of standby clusters")?;
-        }
-        if !matches!(call, StandbyCall::ReplayTime | StandbyCall::Status) {
-            self.permit_effect()?;
-        }
-        let standbys = self.server.services.standbys.get()?;
-        self.wait_for(standbys.call(&self.server, &self.core.user, call))
     }
 
     fn published_tables(&self, mut names: Vec<&str>) -> SqlResult<Vec<Row>> {
