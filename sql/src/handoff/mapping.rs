@@ -20,7 +20,7 @@ use executor::table_code::TableCode;
 use expr::{BoundCast, CoercionContext, Volatility};
 use session::Server;
 use sql_base::Row;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -231,7 +231,10 @@ impl Target {
             })?);
         }
         if self.code.encoder.encode(&row).len() > RECORDED_BYTES_MAX {
-            return Err(SqlError::new("54000", "the converted row is too large"));
+            return Err(SqlError::new(
+                sqlstate::PROGRAM_LIMIT_EXCEEDED,
+                "the converted row is too large",
+            ));
         }
         Ok(Some(row))
     }
@@ -244,7 +247,10 @@ impl Target {
         match row {
             _ if self.conversion.is_none() => Ok(key.clone()),
             Some(row) => self.code.row_keys.of_row(row),
-            None => Err(SqlError::new("55000", "the deleted row is not known")),
+            None => Err(SqlError::new(
+                sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "the deleted row is not known",
+            )),
         }
     }
 }
@@ -350,7 +356,10 @@ fn read(view: &RowView<'_>, column: &FormerColumn, ty: &ColumnType) -> SqlResult
         Slot::Null => Ok(Datum::Null),
         Slot::Payload(bytes) => codec::read_datum(&ty.ty, bytes)
             .map_err(|error| SqlError::corrupt_catalog(format_args!("row: {error}"))),
-        Slot::External(_) => Err(SqlError::new("55000", "a large value went with its storage")),
+        Slot::External(_) => Err(SqlError::new(
+            sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "a large value went with its storage",
+        )),
     }
 }
 

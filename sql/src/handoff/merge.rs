@@ -20,7 +20,7 @@ use executor::write::Effects;
 use session::Session;
 use session::server::is_row;
 use sql_base::limits::Limits;
-use sql_error::{SqlError, SqlResult};
+use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,7 +93,9 @@ impl Merge {
                 merge.ahead.lock(kv, marks).await
             };
             let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
-            locked.map_err(|_| SqlError::new("55P03", "others hold the rows"))??;
+            locked.map_err(|_| {
+                SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "others hold the rows")
+            })??;
         }
         Ok(merge)
     }
