@@ -184,7 +184,7 @@ fn a_provisional_update_keeps_a_column_that_was_filled_before_a_rewrite(site: Si
     let central = [
         "ALTER TABLE t ADD note text",
         "UPDATE t SET note = 'filled'",
-        "ALTER TABLE t ALTER n TYPE bigint",
+        "ALTER TABLE t ALTER n TYPE numeric",
     ];
     diverge(&mut cluster, &mut writer, &["UPDATE t SET n = 1"], &central);
     let mut reader = merged(&cluster);
