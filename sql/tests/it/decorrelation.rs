@@ -8,7 +8,7 @@ const ORDERS: u64 = 600;
 async fn with_tables() -> (Database, Client) {
     let db = Database::new();
     let mut c = db.connect().await;
-    let tables = "create table c (id int primary key, k int, vip bool);
+    let tables = "create table c (id int primary key, k int, vip bool) with (autovacuum_enabled = false);
         create table o (id int primary key, k int, amount int, price numeric) with (autovacuum_enabled = false);
         insert into c select g, nullif(g % 90, 7), g % 10 = 0 from generate_series(1, 100) g;
         insert into o select g, nullif(g * 7 % 120, 14), nullif(g % 50, 49), g / 4.0 from generate_series(1, 600) g;
