@@ -242,6 +242,9 @@ fn differs_for_policies(
     tables.filter(|table| table.row_security.enabled).any(|table| {
         let Some((before, theirs)) = before.zip(theirs) else { return true };
         let policies = table.row_security.policies.iter();
+        if policies.clone().any(may_read_whole_row) {
+            return !same(code, Some(before), Some(theirs));
+        }
         let read = policies.flat_map(PolicyDescriptor::dependencies);
         let read = read.filter(|own| own.relation == table.oid);
         let columns: Vec<_> = read.flat_map(|own| &own.columns).collect();
@@ -254,6 +257,12 @@ fn differs_for_policies(
             .filter_map(|id| code.table.ordinal(table.column_in(*id, &code.table)))
             .any(|at| !expr::is_identical(&before[at], &theirs[at]))
     })
+}
+
+/// The dependencies of such a policy lack the columns that were added after it. Stored SQL writes a whole row as `t.*`. A
+/// literal with those characters only makes the merge stricter.
+fn may_read_whole_row(policy: &PolicyDescriptor) -> bool {
+    policy.using.iter().chain(&policy.with_check).any(|own| own.sql.as_str().contains(".*"))
 }
 
 /// Whether the writer of `hint` saw what was written by `dot`, which was not in its table by then.

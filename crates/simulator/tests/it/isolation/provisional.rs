@@ -176,6 +176,22 @@ fn provisional_writes_survive_rewrites(site: Site) {
 }
 
 #[apply(simulated_cluster!)]
+fn a_policy_on_the_whole_row_covers_columns_that_were_added_later(site: Site) {
+    let setup = format!(
+        "CREATE TABLE doc (id int PRIMARY KEY) {LATER_WINS}; ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
+         CREATE POLICY own ON doc USING (to_jsonb(doc) ->> 'tenant' = current_user);
+         ALTER TABLE doc ADD tenant text, ADD n int;
+         ALTER TABLE doc SET (conflict_resolution = 'merge_columns'); INSERT INTO doc VALUES (1, 'ann', 0)"
+    );
+    let (mut cluster, mut writer) = start(site, &setup);
+    let central = ["UPDATE doc SET tenant = 'bob'"];
+    diverge(&mut cluster, &mut writer, &["UPDATE doc SET n = 1"], &central);
+    let mut reader = merged(&cluster);
+    assert_eq!(reader.rows("SELECT concat_ws(' ', tenant, n) FROM doc"), ["bob 0"]);
+    assert_eq!(value(&mut reader, OPEN), "1");
+}
+
+#[apply(simulated_cluster!)]
 fn a_provisional_update_keeps_a_column_that_was_filled_before_a_rewrite(site: Site) {
     let setup = format!(
         "CREATE TABLE t (id int PRIMARY KEY, n int) {LATER_WINS}; INSERT INTO t VALUES (1, 0)"
