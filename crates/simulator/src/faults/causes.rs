@@ -2,7 +2,7 @@
 //!
 //! | Error | Cause |
 //! |---|---|
-//! | 53100, and 53200 for the disk | A disk is nearly full, and the statement does more than delete. |
+//! | 53100, and 53200 for the disk | A disk is nearly full, and the statement does more than delete. For the copy that a schema change makes, a small disk is enough. |
 //! | 72000 | The statement reads a past near or beyond `gc_retention`, or its transaction has met a fault. |
 //! | 08006, 08007, 57P01, 57P03 | A fault |
 //! | 40003, 57P02, 58030 | A fault or a fail point; for 58030 also an `unavailable_timeout` below an election's time, or a merge that is awaited |
@@ -29,6 +29,7 @@ pub enum Cause {
     Fault,
     FailPoint,
     FullDisk,
+    SmallDisk,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -39,7 +40,7 @@ struct Presence {
 }
 
 thread_local! {
-    static PRESENCES: [Cell<Presence>; 3] = Default::default();
+    static PRESENCES: [Cell<Presence>; 4] = Default::default();
 }
 
 /// Its cause is present until it is dropped.
@@ -63,7 +64,7 @@ impl Drop for Present {
         let until_ms = now_ms()
             + match self.0 {
                 Cause::Fault | Cause::FailPoint => FAULT_AFTERMATH_MS,
-                Cause::FullDisk => DISK_NEWS_MS,
+                Cause::FullDisk | Cause::SmallDisk => DISK_NEWS_MS,
             };
         PRESENCES.with(|all| {
             all[self.0 as usize].update(|it| Presence { count: it.count - 1, until_ms })
@@ -92,6 +93,9 @@ impl Attempt<'_> {
         let (is_present, cause) = match error.sqlstate.as_str() {
             _ if is_for_room(error) && self.only_frees_space() => {
                 (false, "a write that needs room")
+            }
+            "53100" if error.message.contains("for this schema change") => {
+                (met(Cause::FullDisk) || met(Cause::SmallDisk), "a small disk")
             }
             _ if is_for_room(error) => (met(Cause::FullDisk), "a full disk"),
             "72000" => (self.reads_collected_past(plan) || met(Cause::Fault), "an old snapshot"),

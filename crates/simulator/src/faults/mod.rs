@@ -184,6 +184,7 @@ pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(Stri
         let causes: &[Cause] = match fault {
             Fault::FailPoint(_) => &[Cause::FailPoint],
             Fault::FullDisk(_) => &[Cause::Fault, Cause::FullDisk],
+            Fault::SmallDisk { .. } => &[Cause::Fault, Cause::SmallDisk],
             _ => &[Cause::Fault],
         };
         let _present = Vec::from_iter(causes.iter().map(|cause| cause.begin()));
