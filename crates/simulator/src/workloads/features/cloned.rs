@@ -39,7 +39,8 @@ impl Workload for Cloned {
     }
 
     async fn wind_down(&self, session: &mut Session) -> Result<()> {
-        session.run("SET transaction_memory = '64MB'").await?;
+        // With shrunk pages and quorum reads over slow links, a copy of a hundred rows can take half a minute.
+        session.run("SET transaction_memory = '64MB'; SET statement_timeout = '50s'").await?;
         let mut copy = self.copy(session, 1).await?;
         expire_strays(&mut copy, &tables_with(session, IS_EXPIRING)).await?;
         drop_copies(session).await
