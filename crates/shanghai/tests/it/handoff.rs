@@ -101,6 +101,9 @@ fn a_large_backlog_of_provisional_writes_outlives_a_restart() {
     };
     let read = "SET consistency = 'eventual'\nSELECT count(*) FROM \"other\"\nSHOW last_guarantee";
     until("both tables are here", &server, read, |got| got.contains("served=eventual"));
+    // A node that starts alone reads no later than the system range's closed timestamp, which must pass the new tables too.
+    overtime::blocking_until(|| crate::consistency::replica_lag(&nodes[2]) <= 2.0);
+    std::thread::sleep(Duration::from_secs(2));
     nodes[0].kill9();
     nodes[1].kill9();
     std::thread::sleep(Duration::from_secs(2));
