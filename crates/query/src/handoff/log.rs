@@ -7,8 +7,8 @@
 //!            └▶ told to the others; forgotten once every replica here serves C
 //! ```
 //!
-//! What it does not do: know tables, or resolve anything. A node brings its own hints in, and those of
-//! a node that was silent for ten seconds; that none is brought in twice is seen to by whoever drains.
+//! It knows no tables and resolves no conflicts. A node merges its own hints, and those of a node that has
+//! been silent for ten seconds. The merging transaction checks the progress counter, so no hint is merged twice.
 //!
 //! # Read repair
 //!
