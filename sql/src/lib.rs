@@ -48,9 +48,9 @@ pub use session::{
     Reopened, Sealed, Sequel, SessionAddress, lost_transaction,
 };
 pub use session::{
-    Answer, CatalogCopy, ClusterView, ConnectParams, Measurement, Metrics, NoCluster, Notification,
-    PipelineStart, Portal, Prepared, RuledLogin, Run, Server, ServerConfig, Session, SessionCore,
-    Start, Statement, StatementCount, TRANSACTION_BYTES_DEFAULT, Totals, TraceSink,
+    Answer, CatalogCopy, ClusterView, ConnectParams, EdgeSchema, Measurement, Metrics, NoCluster,
+    Notification, PipelineStart, Portal, Prepared, RuledLogin, Run, Server, ServerConfig, Session,
+    SessionCore, Start, Statement, StatementCount, TRANSACTION_BYTES_DEFAULT, Totals, TraceSink,
     TransactionStatus, WaitCount,
 };
 pub use sql_base::Row;

@@ -23,6 +23,11 @@ use std::sync::Arc;
 
 const STAMPS: &str = "statistics/stamp/";
 
+/// The stamps and the records.
+pub fn all() -> Span {
+    Span::prefix(Key::system("statistics/"))
+}
+
 pub fn stamps() -> Span {
     Span::prefix(Key::system(STAMPS))
 }

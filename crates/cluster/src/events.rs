@@ -21,7 +21,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const EVENTS_SERVICE: &str = "events";
+pub const EVENTS_SERVICE: &str = "events";
 /// The first byte of a message; postcard follows.
 const FORMAT: u8 = 4;
 /// Events that may wait for one node.

@@ -178,11 +178,34 @@ impl Membership {
         clock: Arc<dyn Clock>,
         phi_threshold: Live<f64>,
     ) -> Arc<Self> {
+        let (membership, inbox) = Self::new(me, clock, phi_threshold);
+        transport.register(INCARNATION_SERVICE, Arc::new(IncarnationService(membership.clone())));
+        tokio::spawn(incarnation::stay_ahead(membership.clone(), transport.clone()));
+        transport.register(GOSSIP_SERVICE, membership.clone());
+        Service::Gossip.spawn(|tracker| membership.clone().gossip(inbox, transport, tracker));
+        tokio::spawn(membership.clone().announce(seeds));
+        membership
+    }
+
+    /// For an edge node, which takes no part in gossip: [`replace_others`](Self::replace_others) tells it of the members.
+    pub fn without_gossip(
+        me: Member,
+        clock: Arc<dyn Clock>,
+        phi_threshold: Live<f64>,
+    ) -> Arc<Self> {
+        Self::new(me, clock, phi_threshold).0
+    }
+
+    fn new(
+        me: Member,
+        clock: Arc<dyn Clock>,
+        phi_threshold: Live<f64>,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Event>) {
         let (events, inbox) = mpsc::unbounded_channel();
         let (state, known) = (RwLock::new(me.state), RwLock::default());
         let (missed, incarnation) = (RwLock::default(), AtomicU64::new(me.incarnation));
         let (referred, namesakes, removed, may_be_outranked) = Default::default();
-        let membership = Arc::new(Self {
+        let membership = Self {
             me,
             state,
             clock,
@@ -195,13 +218,29 @@ impl Membership {
             incarnation,
             events,
             phi_threshold,
-        });
-        transport.register(INCARNATION_SERVICE, Arc::new(IncarnationService(membership.clone())));
-        tokio::spawn(incarnation::stay_ahead(membership.clone(), transport.clone()));
-        transport.register(GOSSIP_SERVICE, membership.clone());
-        Service::Gossip.spawn(|tracker| membership.clone().gossip(inbox, transport, tracker));
-        tokio::spawn(membership.clone().announce(seeds));
-        membership
+        };
+        (Arc::new(membership), inbox)
+    }
+
+    /// Without gossip: these are the other members now, each with whether it is up.
+    pub fn replace_others<'m>(&self, members: impl Iterator<Item = (&'m Member, bool)>) {
+        let mut listed = Vec::new();
+        for (member, is_up) in members {
+            self.set(member, is_up);
+            listed.push(member.node);
+        }
+        self.forget_all_but(&listed);
+    }
+
+    /// Without gossip: no other member can be reached now.
+    pub fn mark_others_down(&self) {
+        self.known.write().values_mut().for_each(|known| known.up = false);
+    }
+
+    /// Whether this node or another member advertises `address`.
+    pub fn has_member_at(&self, address: &str) -> bool {
+        self.me.address == address
+            || self.known.read().values().any(|known| known.member.address == address)
     }
 
     /// Every member heard of, this node included, in the order of their ids.

@@ -19,6 +19,7 @@
 //! history.rs      Export: committed versions, for backups; holds on garbage collection
 //! handoff.rs      Hint: provisional writes
 //! dot_set.rs      DotSet: which hints, as runs of counters
+//! edge.rs         Edge: the copy and the link of an edge node
 //! prepared.rs     the keys of prepared transactions
 //! standby.rs      which keys are data; WriteGuard, which keeps a standby cluster read-only
 //! write_buffer.rs WriteBuffer: a running transaction's own writes, pure
@@ -48,6 +49,7 @@ pub mod change_log;
 pub mod consistency;
 mod dot_set;
 pub mod dropped;
+pub mod edge;
 pub mod error;
 pub mod event;
 pub mod facts;

@@ -62,6 +62,10 @@ listed_enum! {
         CheckpointBytes,
         /// Keys in one page of the span cache.
         CachePageKeys,
+        /// Bytes in one page of an edge node's copy.
+        EdgePageBytes,
+        /// Rows that one tally of such a page counts.
+        EdgeTallyRows,
     }
 }
 
@@ -109,6 +113,8 @@ impl Limit {
             Self::ValueChunkBytes => 32,
             Self::CheckpointBytes => 600,
             Self::CachePageKeys => 4,
+            Self::EdgePageBytes => 1000,
+            Self::EdgeTallyRows => 10,
         }
     }
 }

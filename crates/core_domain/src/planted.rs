@@ -51,6 +51,10 @@ listed_enum! {
         MergesFireTriggers,
         /// A hint that cannot be drained is not waited for (rule 19).
         GapsAreSkipped,
+        /// An edge node keeps the rows whose deletions garbage collection has removed (rule 29).
+        EdgesMissOldDeletions,
+        /// An edge node drops the cuts that its transactions still read.
+        EdgesForgetTheirReaders,
         /// Health leaves out stalled services.
         StallsAreNotReported,
         /// A transaction with an old schema may write while another transaction changes that schema (rule 22).

@@ -35,6 +35,14 @@ listed_enum! {
         AsyncCommitRecovered,
         /// Another node rolled back an abandoned asynchronous commit.
         AsyncCommitRolledBack,
+        /// An edge node looked for a row that was deleted before the garbage collection threshold.
+        EdgeFoundOldDeletion,
+        /// Garbage collection passed the timestamp that an edge node was catching up to.
+        EdgeTargetExpired,
+        /// An edge node kept a table's old layout until its provisional writes were merged.
+        EdgeAwaitedBacklog,
+        /// An edge node erased its copy, to fetch it again.
+        EdgeCopyReplaced,
         /// No node was running the transaction of an intent.
         OrphanIntent,
         /// A leader freed the locks of a transaction that no node runs.

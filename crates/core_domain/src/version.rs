@@ -59,6 +59,8 @@ pub enum Feature {
     Standbys,
     /// Replicas that do not vote. An older node cannot decode their role.
     NonVoters,
+    /// Edge nodes, their records, and the calls of their gateways.
+    Edges,
     /// Sessions that move between nodes, and requests that abort a transaction.
     Proxies,
     /// Jobs of online schema changes, and the questions about their progress and disk space.
@@ -87,6 +89,7 @@ impl Feature {
             | Self::LockRecovery
             | Self::ShortLeases
             | Self::NonVoters
+            | Self::Edges
             | Self::Proxies
             | Self::Standbys
             | Self::SchemaChangeJobs
@@ -111,6 +114,7 @@ impl fmt::Display for Feature {
             Self::ShortLeases => "short leases",
             Self::Standbys => "standby clusters",
             Self::NonVoters => "replicas that do not vote",
+            Self::Edges => "edge nodes",
             Self::Proxies => "sessions through a proxy",
             Self::Counters => "ordered sequences",
             Self::SequenceReserves => "reserves of sequences",

@@ -110,6 +110,8 @@ pub struct Config {
     /// No cluster is founded until `join` stands for so many addresses.
     pub expect_nodes: usize,
     pub locality: Locality,
+    /// The node keeps a copy of some tables instead of replicas, and dials only `join`. Its first start decides that for good.
+    pub is_edge: bool,
     /// Where clients reach this node. The node only publishes these two.
     pub sql_address: String,
     pub http_address: String,
@@ -141,6 +143,7 @@ impl Default for Config {
             join: Vec::new(),
             expect_nodes: 1,
             locality: Locality::default(),
+            is_edge: false,
             sql_address: String::new(),
             http_address: String::new(),
             initial_password: None,

@@ -40,6 +40,9 @@ pub struct Saved {
     /// `shanghai recover` has begun and not finished.
     #[serde(default)]
     pub is_recovering: bool,
+    /// It has joined as an edge node, which needs format 9.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_edge: bool,
 }
 
 /// What the others are known by, and know, for the node's next life: all of them may listen elsewhere than at first.

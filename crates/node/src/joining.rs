@@ -2,19 +2,22 @@
 
 use crate::config::Config;
 use crate::identity::{self, Saved};
-use crate::registry;
-use anyhow::Result;
+use crate::registry::{self, Joiner};
+use anyhow::{Result, bail};
 use cluster::discovery::{self, Resolved};
 use cluster::formation::HELLO_SERVICE;
 use cluster::identities::ForeignContact;
 use cluster::{Greeter, Identity, Step, Transport};
 use core_domain::{ClusterId, NodeId};
 use replication::RAFT_SERVICE;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::Engine;
 
 const GREETING_INTERVAL: Duration = Duration::from_millis(300);
+/// Different failures to join that an edge node logs.
+const REASONS_MAX: usize = 100;
 /// How long a majority of the founders waits for the others. A running member of an earlier cluster calls within this time.
 const ABSENT_FOUNDER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -32,7 +35,25 @@ pub async fn take_identity(
 ) -> Result<(Saved, Vec<String>)> {
     greeter.set_has_password(config.initial_password.is_some());
     greeter.set_has_keys(has_keys);
-    if let Some(saved) = identity::load(engine)? {
+    let saved = identity::load(engine)?;
+    match (saved.as_ref().map(|saved| saved.is_edge), config.is_edge) {
+        (Some(true), false) => {
+            bail!("this data directory is that of an edge node: start it with --edge")
+        }
+        (Some(false), true) => bail!(
+            "this data directory is that of an ordinary node, and --edge needs an empty one. Decommission this node first"
+        ),
+        (_, true) if config.join.is_empty() => bail!("--edge needs --join"),
+        (_, true) => {
+            let saved = match saved {
+                Some(saved) => saved,
+                None => join_as_edge(config, engine, transport, has_keys).await?,
+            };
+            return Ok((saved, Vec::new()));
+        }
+        (_, false) => {}
+    }
+    if let Some(saved) = saved {
         let Resolved { addresses, failure } = discovery::resolve(&config.join).await;
         if let Some(failure) = failure {
             tracing::warn!("--join: {failure}; using the addresses that this node has saved");
@@ -60,7 +81,8 @@ pub async fn take_identity(
         let reason = match (greeter.step(transport).await, obstacle(&resolved, config.expect_nodes))
         {
             (Step::Join { via }, _) => {
-                match registry::ask_to_join(transport, &via, greeter.listed_as(), has_keys).await {
+                let joiner = Joiner::Member { listed_as: greeter.listed_as() };
+                match registry::ask_to_join(transport, &via, joiner, has_keys).await {
                     Ok(identity) => {
                         tracing::info!(node = %identity.node, %via, "joining the cluster");
                         let is_founder = identity.node.0 as usize <= identity.founders.len();
@@ -98,6 +120,35 @@ pub async fn take_identity(
     }
 }
 
+/// Asks the addresses of `--join` in turn, until one admits this node. An edge node never founds a cluster.
+async fn join_as_edge(
+    config: &Config,
+    engine: &dyn Engine,
+    transport: &dyn Transport,
+    has_keys: bool,
+) -> Result<Saved> {
+    let mut told = BTreeSet::new();
+    loop {
+        for via in &config.join {
+            let reason = match registry::ask_to_join(transport, via, Joiner::Edge, has_keys).await {
+                Ok(identity) => {
+                    tracing::info!(node = %identity.node, %via, "joining the cluster as an edge node");
+                    let saved = Saved { is_edge: true, ..new_record(identity, false) };
+                    identity::save(engine, &saved)?;
+                    return Ok(saved);
+                }
+                Err(error) => format!("{error:#}"),
+            };
+            if told.len() < REASONS_MAX && told.insert(reason.clone()) {
+                tracing::warn!(
+                    "waiting to join as an edge node, which needs cluster version 9: {reason}"
+                );
+            }
+        }
+        tokio::time::sleep(GREETING_INTERVAL).await;
+    }
+}
+
 /// Why the cluster of `founder` must not be founded: it exists already, and one of its members has called.
 fn earlier_cluster(transport: &dyn Transport, founder: &Identity) -> Option<String> {
     transport.foreign_contacts(RAFT_SERVICE).into_iter().find_map(|contact| match contact {
@@ -117,7 +168,11 @@ fn obstacle(resolved: &Resolved, expected: usize) -> Option<String> {
 }
 
 fn remember(engine: &dyn Engine, identity: Identity, is_founder: bool) -> Result<Saved> {
-    let saved = Saved { identity, founded: !is_founder, incarnation: 0, is_recovering: false };
+    let saved = new_record(identity, is_founder);
     identity::save(engine, &saved)?;
     Ok(saved)
+}
+
+fn new_record(identity: Identity, is_founder: bool) -> Saved {
+    Saved { identity, founded: !is_founder, incarnation: 0, is_recovering: false, is_edge: false }
 }

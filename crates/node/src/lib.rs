@@ -4,6 +4,8 @@
 //! config.rs        Parts, Host and Config: what a node is built from
 //! runtime.rs       Runtime: owns the node's tasks, and ends them
 //! start.rs         the steps of a start
+//! start/edge.rs    the same for an edge node
+//! edges.rs         what a gateway of edge nodes needs of SQL
 //! components.rs    Components: the running layers, and their clean stop
 //! in_memory.rs     a node without a disk or a port, for tests
 //! identity.rs      the node's own records in its engine
@@ -36,6 +38,7 @@ mod catalog_copy;
 mod components;
 mod config;
 pub mod decommission;
+mod edges;
 pub mod identity;
 mod in_memory;
 #[cfg(test)]

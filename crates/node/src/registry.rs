@@ -11,6 +11,8 @@
 //! given its own position, unless a node has registered under it: then its disk was wiped, its old
 //! replicas have voted, and it gets a fresh id.
 //!
+//! An edge node gets an id and no `NodeRecord`, so nothing that goes by the registry waits for it.
+//!
 //! The two records, the join request and its answer are encoded as a [`record`]. The counter is a
 //! bare postcard `u64`, which the transaction coordinator also reads.
 
@@ -24,9 +26,9 @@ use bytes::Bytes;
 use cluster::{Handler, Identity, Transport};
 use core_domain::services::{Blocker, ToBlocker};
 use core_domain::{
-    ClusterId, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction, KvWrites, LockMode,
-    LockedValue, NodeId, ReadAt, ScanOptions, Span, StatementMode, TokenKey, TxnOptions, Value,
-    WaitPolicy, next_node_key, record,
+    ClusterId, ClusterVersion, Feature, Key, KvError, KvLocks, KvReads, KvStore, KvTransaction,
+    KvWrites, LockMode, LockedValue, NodeId, ReadAt, ReadWish, ScanOptions, Span, StatementMode,
+    TokenKey, TxnOptions, Value, WaitPolicy, next_node_key, record,
 };
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
@@ -39,6 +41,8 @@ use std::time::Duration;
 
 /// Where empty nodes ask for an identity.
 pub const JOIN_SERVICE: &str = "join";
+/// The same for edge nodes. A node of format 8 would admit one as an ordinary node, so it must not know this name.
+pub const EDGE_JOIN_SERVICE: &str = "edge_join";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS_MAX: usize = 20;
 const CLOSED: &str = "this node asks clients for passwords, but anything that reaches its RPC port could join and read all data. \
@@ -104,6 +108,17 @@ struct JoinRequest {
     /// It encrypts its data. A node of format 8 does not say.
     #[serde(default)]
     has_keys: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_edge: bool,
+}
+
+/// What an empty node wants to be.
+pub enum Joiner {
+    Member {
+        /// What `--join` calls the node.
+        listed_as: Option<String>,
+    },
+    Edge,
 }
 
 /// A value in the registry.
@@ -239,6 +254,14 @@ pub async fn cluster_version(kv: &dyn KvStore) -> Result<u32> {
     .await
 }
 
+/// The same without a lock.
+pub(crate) async fn read_cluster_version(kv: &dyn KvStore) -> Result<u32, KvError> {
+    let key = cluster_key();
+    let stored = kv.get(&key, &ReadWish::default()).await?.and_then(|read| read.value);
+    let record = stored.map(|stored| ClusterRecord::decode(&key, &stored)).transpose()?;
+    Ok(record.map_or(0, |record| record.version))
+}
+
 /// Records `version`, unless a node has joined that is not among `surveyed`. Returns whether it did.
 pub async fn raise_cluster_version(
     kv: &dyn KvStore,
@@ -282,6 +305,7 @@ pub struct JoinService {
     /// If false, only a founder that comes late gets an identity.
     pub admits_new_nodes: bool,
     pub settings: NodeSettings,
+    pub version: ClusterVersion,
     /// The address that was refused last. It asks again several times a second.
     pub refused: Mutex<Option<String>>,
 }
@@ -301,7 +325,10 @@ impl JoinService {
         if !request.has_keys && self.requires_encryption().await? {
             return Err(self.refusal(request, UNENCRYPTED));
         }
-        let founders = &self.record.founders;
+        let (founders, is_edge) = (&self.record.founders, request.is_edge);
+        if is_edge {
+            self.version.require(Feature::Edges)?;
+        }
         let position = founders.iter().position(|founder| {
             *founder == request.address || Some(founder) == request.listed_as.as_ref()
         });
@@ -314,7 +341,7 @@ impl JoinService {
         let node = in_transaction(&*self.kv, |txn| {
             let placeholder = placeholder.clone();
             Box::pin(async move {
-                if let Some(position) = position {
+                if let Some(position) = position.filter(|_| !is_edge) {
                     let node = NodeId(position as u64 + 1);
                     if read_locked::<NodeRecord>(&*txn, &node_key(node)).await?.is_none() {
                         write(&*txn, node_key(node), &placeholder)?;
@@ -327,9 +354,11 @@ impl JoinService {
                 let next: u64 = read_locked(&*txn, &next_node_key())
                     .await?
                     .ok_or_else(|| KvError::Internal("the cluster has no node counter".into()))?;
-                departures::give_up_nodes_at(&*txn, &placeholder.address).await?;
                 write(&*txn, next_node_key(), &(next + 1))?;
-                write(&*txn, node_key(NodeId(next)), &placeholder)?;
+                if !is_edge {
+                    departures::give_up_nodes_at(&*txn, &placeholder.address).await?;
+                    write(&*txn, node_key(NodeId(next)), &placeholder)?;
+                }
                 Ok(Some(NodeId(next)))
             })
         })
@@ -366,13 +395,16 @@ impl JoinService {
 pub async fn ask_to_join(
     transport: &dyn Transport,
     via: &str,
-    listed_as: Option<String>,
+    joiner: Joiner,
     has_keys: bool,
 ) -> Result<Identity> {
-    let request =
-        JoinRequest { address: transport.local_address().to_owned(), listed_as, has_keys };
-    let payload = record::encode(&request).into();
-    let answer = transport.call(via, JOIN_SERVICE, payload, JOIN_TIMEOUT).await?;
+    let (service, listed_as, is_edge) = match joiner {
+        Joiner::Member { listed_as } => (JOIN_SERVICE, listed_as, false),
+        Joiner::Edge => (EDGE_JOIN_SERVICE, None, true),
+    };
+    let address = transport.local_address().to_owned();
+    let payload = record::encode(&JoinRequest { address, listed_as, has_keys, is_edge }).into();
+    let answer = transport.call(via, service, payload, JOIN_TIMEOUT).await?;
     Ok(record::decode("the answer to the join request", &answer)?)
 }
 
@@ -461,6 +493,7 @@ mod tests {
 
     fn service(kv: Arc<dyn KvStore>, record: ClusterRecord) -> JoinService {
         JoinService {
+            version: ClusterVersion::default(),
             kv,
             record,
             recovery: Arc::default(),

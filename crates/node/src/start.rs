@@ -7,19 +7,25 @@
 //!
 //! A node that has been a member before waits for no other node, and serves what it has at once.
 
+mod edge;
+
 use crate::components::Components;
 use crate::config::{Config, Parts};
 use crate::decommission::Decommissions;
+use crate::edges::{FORWARDED, SqlCentre};
 use crate::identity::{self, Others, Saved};
 use crate::key_usage::{KEY_USAGE_SERVICE, KeyUsageService};
 use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use crate::recovery::{RECOVERY_SERVICE, RecoveryService};
-use crate::registry::{self, ClusterRecord, Founding, JOIN_SERVICE, JoinService, NodeRecord};
+use crate::registry::{
+    self, ClusterRecord, EDGE_JOIN_SERVICE, Founding, JOIN_SERVICE, JoinService, NodeRecord,
+};
 use crate::settings::Knobs;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
 use crate::view::{SQL_SERVICE, SqlService, View, WORKER_SERVICE, WorkerService};
 use crate::watch::watch;
 use crate::{catalog_copy, joining, others, overload, required_encryption, runtime, twins};
+use ::edge::Gateway;
 use anyhow::{Context, Result, bail};
 use cluster::formation::HELLO_SERVICE;
 use cluster::{
@@ -56,6 +62,9 @@ impl Components {
 
     async fn take_steps(parts: Parts, config: Config) -> Result<Self> {
         let mut startup = Startup::identify(parts, config).await?;
+        if startup.saved.is_edge {
+            return Box::pin(startup.start_as_edge()).await;
+        }
         let kv = startup.open_kv().await?;
         startup.start_placement(&kv)?;
         kv.coordinator.close_timestamps(CLOSE_INTERVAL);
@@ -64,7 +73,8 @@ impl Components {
         startup.bootstrap_ranges(&kv.store).await?;
 
         let record = startup.cluster_record(&kv).await?;
-        startup.adopt_cluster(&kv, &record)?;
+        startup.adopt_cluster(&record)?;
+        startup.admit_new_nodes(&kv, &record);
         startup.register(&kv, &membership).await;
         let decommissions = Decommissions::start(
             kv.store.clone(),
@@ -76,26 +86,13 @@ impl Components {
 
         kv.cluster_clock.settle().await;
         let server = startup.start_sql(&kv, &membership, &record, events);
+        catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());
         startup.complete_membership(&server, &record).await?;
         startup.follow_settings(&server);
         startup.start_background_work(&kv, &server, decommissions.clone());
         startup.start_recovery_and_upgrades(&kv, &membership, &server, decommissions).await;
-
-        let requires_passwords = startup.requires_passwords(&record);
-        let KvLayers { store, evaluator, coordinator, .. } = kv;
-        let identity = startup.saved.identity;
-        let Parts { transport, host, .. } = startup.parts;
-        Ok(Self {
-            identity,
-            store,
-            evaluator,
-            coordinator,
-            membership,
-            server,
-            transport,
-            host,
-            requires_passwords,
-        })
+        startup.serve_edges(&kv, &membership, &server);
+        Ok(startup.into_components(kv, membership, server, &record))
     }
 }
 
@@ -129,6 +126,13 @@ struct KvLayers {
     checker: Arc<RangeChecker>,
 }
 
+impl KvLayers {
+    fn report_heartbeats_to(&self, membership: &Arc<Membership>) {
+        let gossip = membership.clone();
+        self.coordinator.report_heartbeats(move |node, is_slow| gossip.heard_health(node, is_slow));
+    }
+}
+
 impl Startup {
     /// Loads the node's identity, or founds or joins a cluster to get one, and records this start.
     async fn identify(parts: Parts, mut config: Config) -> Result<Self> {
@@ -155,10 +159,15 @@ impl Startup {
         let own = discovery::resolve(&advertised).await.addresses;
         join.retain(|address| !own.contains(address));
         let mut others = identity::load_others(engine)?;
-        others::recall(transport, &saved.identity, &others);
+        // An address of an edge node's `--join` may lead to any node.
+        if !saved.is_edge {
+            others::recall(transport, &saved.identity, &others);
+        }
         // Before anything is served: a node of another cluster may have had this address.
         transport.belongs_to(&saved.identity);
-        twins::refuse_second(transport, &greeter, &saved.identity, &others).await?;
+        if !saved.is_edge {
+            twins::refuse_second(transport, &greeter, &saved.identity, &others).await?;
+        }
         let previous = saved.incarnation;
         (saved.incarnation, others.starts) =
             count_start(saved.incarnation.max(others.starts), unix_seconds());
@@ -208,7 +217,9 @@ impl Startup {
         runtime::on_shutdown(move || stopped.stop_threads());
 
         let peers = self.peer_list();
-        let cluster_clock = evaluator.start_cluster_clock(&store, transport.clone(), peers.clone());
+        // An edge node gets the time from its gateway.
+        let clocks = if self.saved.is_edge { Arc::new(Vec::new) } else { peers.clone() };
+        let cluster_clock = evaluator.start_cluster_clock(&store, transport.clone(), clocks);
         let coordinator = TxnCoordinator::start(
             store.clone(),
             evaluator.clone(),
@@ -274,10 +285,9 @@ impl Startup {
         }
     }
 
-    fn start_gossip(&self, kv: &KvLayers) -> Arc<Membership> {
-        let (transport, founders) = (&self.parts.transport, &self.saved.identity.founders);
+    fn member(&self) -> Member {
         let NodeRecord { address, sql_address, http_address } = self.addresses();
-        let member = Member {
+        Member {
             node: self.node(),
             address,
             sql_address,
@@ -288,13 +298,17 @@ impl Startup {
                 true => self.saved.incarnation,
                 false => self.others.starts,
             } * INCARNATIONS_PER_START,
-        };
+        }
+    }
+
+    fn start_gossip(&self, kv: &KvLayers) -> Arc<Membership> {
+        let (transport, founders) = (&self.parts.transport, &self.saved.identity.founders);
         let mut seeds =
             [&founders[..], &self.join, &self.config.join, &self.others.addresses].concat();
         seeds.sort_unstable();
         seeds.dedup();
         let membership = Membership::start(
-            member,
+            self.member(),
             seeds,
             transport.clone(),
             self.parts.clock.clone(),
@@ -361,8 +375,8 @@ impl Startup {
         }
     }
 
-    /// Takes on the cluster's id and version, and answers other nodes as a member from now on.
-    fn adopt_cluster(&mut self, kv: &KvLayers, record: &ClusterRecord) -> Result<()> {
+    /// Takes on the cluster's id and version.
+    fn adopt_cluster(&mut self, record: &ClusterRecord) -> Result<()> {
         let Parts { transport, engine, .. } = &self.parts;
         let has_password = record.founding.has_password;
         if self.password.is_some() && !has_password && self.config.requires_passwords.is_none() {
@@ -378,13 +392,19 @@ impl Startup {
         self.saved.identity.cluster = Some(record.cluster);
         transport.belongs_to(&self.saved.identity);
         identity::save(&**engine, &self.saved)?;
-        self.greeter.set_identity(self.saved.identity.clone());
-        self.greeter.set_history(identity::history_reader(engine));
-        transport.register(HELLO_SERVICE, self.greeter.clone());
         if self.saved_record.is_none() {
             self.config.settings.defaults.extend(record.founding.defaults());
         }
-        let join_service = JoinService {
+        Ok(())
+    }
+
+    /// Answers other nodes as a member from now on.
+    fn admit_new_nodes(&self, kv: &KvLayers, record: &ClusterRecord) {
+        let Parts { transport, engine, .. } = &self.parts;
+        self.greeter.set_identity(self.saved.identity.clone());
+        self.greeter.set_history(identity::history_reader(engine));
+        transport.register(HELLO_SERVICE, self.greeter.clone());
+        let join_service = Arc::new(JoinService {
             recovery: self.recovery.clone(),
             kv: kv.coordinator.clone(),
             record: record.clone(),
@@ -392,10 +412,11 @@ impl Startup {
                 || self.config.has_credentials
                 || self.config.is_insecure,
             settings: self.config.settings.clone(),
+            version: transport.cluster_version().clone(),
             refused: Default::default(),
-        };
-        transport.register(JOIN_SERVICE, Arc::new(join_service));
-        Ok(())
+        });
+        transport.register(JOIN_SERVICE, join_service.clone());
+        transport.register(EDGE_JOIN_SERVICE, join_service);
     }
 
     fn requires_passwords(&self, record: &ClusterRecord) -> bool {
@@ -405,8 +426,7 @@ impl Startup {
 
     /// Writes this node's addresses into the registry. Only a new member waits for that.
     async fn register(&self, kv: &KvLayers, membership: &Arc<Membership>) {
-        let gossip = membership.clone();
-        kv.coordinator.report_heartbeats(move |node, is_slow| gossip.heard_health(node, is_slow));
+        kv.report_heartbeats_to(membership);
         let registering = register_addresses(
             kv.coordinator.clone(),
             self.node(),
@@ -422,6 +442,13 @@ impl Startup {
     }
 
     fn start_events(&self, kv: &KvLayers, membership: &Arc<Membership>) -> Arc<dyn EventBus> {
+        let events = self.start_event_bus(membership);
+        let (store, evaluator) = (kv.store.clone(), kv.evaluator.clone());
+        tokio::spawn(watch(self.node(), membership.clone(), store, evaluator, events.clone()));
+        events
+    }
+
+    fn start_event_bus(&self, membership: &Arc<Membership>) -> Arc<dyn EventBus> {
         let (node, transport) = (self.node(), &self.parts.transport);
         let (gossip, own) = (membership.clone(), transport.local_address().to_owned());
         // Nodes that seem dead are included, because they may be restarting.
@@ -431,10 +458,7 @@ impl Startup {
             Peer::others(&peers, &own)
         });
         let local = LocalEvents::new(node, self.parts.clock.clone());
-        let events: Arc<dyn EventBus> = Events::start(local, transport.clone(), recipients);
-        let (store, evaluator) = (kv.store.clone(), kv.evaluator.clone());
-        tokio::spawn(watch(node, membership.clone(), store, evaluator, events.clone()));
-        events
+        Events::start(local, transport.clone(), recipients)
     }
 
     fn start_sql(
@@ -470,9 +494,7 @@ impl Startup {
             keys: self.parts.host.keys(),
             dialer: self.parts.host.dialer(),
         };
-        let server = sql::start(kv.coordinator.clone(), config);
-        catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());
-        server
+        sql::start(kv.coordinator.clone(), config)
     }
 
     /// Sets the initial password, and saves what a new member needs to start without the cluster next time.
@@ -503,9 +525,6 @@ impl Startup {
 
     /// Keeps the layers below SQL supplied with the cluster's settings and placement rules.
     fn follow_settings(&self, server: &Arc<sql::Server>) {
-        let mut changes = server.system_settings();
-        // The server may have read newer ones already.
-        changes.mark_changed();
         Service::ClusterMetadata.spawn(|tracker| {
             crate::placement::follow_rules(
                 Arc::downgrade(server),
@@ -514,7 +533,35 @@ impl Startup {
                 tracker,
             )
         });
+        self.obey_settings(server);
+    }
+
+    fn obey_settings(&self, server: &Arc<sql::Server>) {
+        let mut changes = server.system_settings();
+        // The server may have read newer ones already.
+        changes.mark_changed();
         tokio::spawn(self.knobs.clone().follow(changes, self.parts.engine.clone()));
+    }
+
+    fn answer_for_sql(&self, server: &Arc<sql::Server>) {
+        let transport = &self.parts.transport;
+        transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
+        transport.register(WORKER_SERVICE, Arc::new(WorkerService(server.clone())));
+        let key_usage = KeyUsageService { node: self.node(), host: self.parts.host.clone() };
+        transport.register(KEY_USAGE_SERVICE, Arc::new(key_usage));
+    }
+
+    fn serve_edges(&self, kv: &KvLayers, membership: &Arc<Membership>, server: &Arc<sql::Server>) {
+        let gateway = Gateway {
+            node: self.node(),
+            kv: kv.coordinator.clone(),
+            transport: self.parts.transport.clone(),
+            membership: membership.clone(),
+            clock: kv.cluster_clock.clone(),
+            centre: Box::new(SqlCentre(server.clone())),
+            forwarded: FORWARDED,
+        };
+        gateway.serve();
     }
 
     fn start_background_work(
@@ -524,10 +571,7 @@ impl Startup {
         decommissions: Arc<Decommissions>,
     ) {
         let transport = &self.parts.transport;
-        transport.register(SQL_SERVICE, Arc::new(SqlService(server.clone())));
-        transport.register(WORKER_SERVICE, Arc::new(WorkerService(server.clone())));
-        let key_usage = KeyUsageService { node: self.node(), host: self.parts.host.clone() };
-        transport.register(KEY_USAGE_SERVICE, Arc::new(key_usage));
+        self.answer_for_sql(server);
         server.learn_table_locks();
         sql::drain_hand_off(server);
         server.start_jobs();
@@ -568,6 +612,29 @@ impl Startup {
             server: server.clone(),
         };
         upgrade.start().await;
+    }
+
+    fn into_components(
+        self,
+        kv: KvLayers,
+        membership: Arc<Membership>,
+        server: Arc<sql::Server>,
+        record: &ClusterRecord,
+    ) -> Components {
+        let requires_passwords = self.requires_passwords(record);
+        let KvLayers { store, evaluator, coordinator, .. } = kv;
+        let Parts { transport, host, .. } = self.parts;
+        Components {
+            identity: self.saved.identity,
+            store,
+            evaluator,
+            coordinator,
+            membership,
+            server,
+            transport,
+            host,
+            requires_passwords,
+        }
     }
 }
 

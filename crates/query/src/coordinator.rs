@@ -8,6 +8,7 @@
 //! ```
 
 use crate::commit::CommitContext;
+use crate::edge_layers::EdgeLayers;
 use crate::handoff::log::{HandOffLog, HandOffSlot};
 use crate::intents::resolver::IntentResolver;
 use crate::outcome::Outcomes;
@@ -23,6 +24,7 @@ use crate::txn::transaction::Transaction;
 use crate::waits::LockWaits;
 use async_trait::async_trait;
 use cluster::Transport;
+use core_domain::edge::Edge;
 use core_domain::history::{Export, ExportPage};
 use core_domain::kv::{Counter, CounterAnswer, CounterCall, CounterOp, Counters, ReserveDisk};
 use core_domain::version::Feature;
@@ -80,6 +82,12 @@ impl TxnCoordinator {
     pub fn close_timestamps(&self, interval: Duration) {
         self.context.closed.publish(interval);
         self.placement.replace_silent_leaders();
+    }
+
+    /// From now on reads come from the copy of `edge`, where that has their keys. The node must have no replicas.
+    pub fn become_edge(&self, edge: Arc<dyn Edge>) -> EdgeLayers {
+        self.context.sender.edge.get_or_init(|| edge);
+        EdgeLayers(self.context.clone())
     }
 
     /// Takes provisional writes from now on. `incarnation` rises with every start of this node.
@@ -248,6 +256,10 @@ impl KvStore for TxnCoordinator {
 
     fn hand_off(&self) -> Option<Arc<dyn HandOff>> {
         self.context.hand_off.get().map(|log| log.clone() as Arc<dyn HandOff>)
+    }
+
+    fn edge(&self) -> Option<&dyn Edge> {
+        self.context.sender.edge()
     }
 
     fn guard_writes(&self, guard: Arc<dyn core_domain::standby::WriteGuard>) {

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! coordinator.rs       builds the parts below; `KvStore`
+//! edge_layers.rs       what the crate `edge` needs of a coordinator
 //! placement_client.rs  what the crate `placement` needs of a coordinator
 //! outcome.rs           the status of any transaction, for `txid_status`
 //! txn/                 a running transaction; `KvTransaction`
@@ -22,6 +23,7 @@
 
 mod commit;
 mod coordinator;
+mod edge_layers;
 mod handoff;
 mod intents;
 mod outcome;
@@ -35,6 +37,8 @@ mod waits;
 
 pub use commit::parts::VALUE_BYTES_MAX;
 pub use coordinator::TxnCoordinator;
+pub use edge_layers::EdgeLayers;
+pub use outcome::OUTCOME_SERVICE;
 // The arguments of `TxnCoordinator::start`.
 pub use placement::{PeerList, SendTuning};
 pub use reads::closing::CLOSE_INTERVAL;

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use transactions::{ForeignIntent, RangeError, RangeRequest, RangeResponse, TXN_EXPIRY, kv_error};
 
 /// The name under which nodes ask each other about transactions that they ran.
-const OUTCOME_SERVICE: &str = "outcome";
+pub const OUTCOME_SERVICE: &str = "outcome";
 /// Between two tries to reach the oracle after the start.
 const BIRTH_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a question waits for a commit that is under way. An abandoned one is decided sooner.

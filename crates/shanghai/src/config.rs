@@ -47,6 +47,9 @@ pub struct Options {
     /// RPC addresses of the cluster's first nodes, or a DNS name with several addresses
     #[arg(long, env = "SHANGHAI_JOIN", value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
+    /// Be an edge node: keep a copy of the tables whose nonvoter_localities admit --locality, and dial only --join
+    #[arg(long, env = "SHANGHAI_EDGE")]
+    pub edge: bool,
     /// Found no cluster until --join resolves to so many addresses
     #[arg(long, env = "SHANGHAI_EXPECT_NODES", value_name = "N")]
     pub expect_nodes: Option<usize>,
@@ -154,6 +157,7 @@ pub struct Config {
     pub advertise_addr: String,
     pub socket_dir: Option<PathBuf>,
     pub join: Vec<String>,
+    pub is_edge: bool,
     pub expect_nodes: usize,
     pub ignored_clusters: Vec<ClusterId>,
     pub locality: Locality,
@@ -223,6 +227,9 @@ impl Config {
         if options.join.is_empty() && options.expect_nodes.is_some_and(|count| count > 1) {
             bail!("--expect-nodes needs --join");
         }
+        if options.edge && (options.join.is_empty() || options.locality.is_none()) {
+            bail!("--edge needs --join and --locality");
+        }
         let tls = match (options.tls_cert, options.tls_key) {
             (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
@@ -236,6 +243,7 @@ impl Config {
             advertise_addr,
             socket_dir: options.socket_dir,
             join: options.join,
+            is_edge: options.edge,
             expect_nodes: options.expect_nodes.unwrap_or(1),
             ignored_clusters: options
                 .ignore_cluster
@@ -390,6 +398,7 @@ impl Options {
             auth: self.auth.or(other.auth),
             tls_cert: self.tls_cert.or(other.tls_cert),
             tls_key: self.tls_key.or(other.tls_key),
+            edge: self.edge || other.edge,
             insecure: self.insecure || other.insecure,
             log_format: self.log_format.or(other.log_format),
             ..self

@@ -161,6 +161,7 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
     let password = config.initial_password.as_ref().map(credentials::initial_password);
     node::Config {
         join: config.join.clone(),
+        is_edge: config.is_edge,
         expect_nodes: config.expect_nodes,
         locality: config.locality.clone(),
         sql_address: config.public_address(config.sql_addr),

@@ -89,6 +89,7 @@ pub use prepared::short_paths::Answer;
 pub use prepared::{Prepared, Statement};
 pub use reg_names::reg_name_in;
 pub use server::catalog_copy::CatalogCopy;
+pub use server::edge_schema::EdgeSchema;
 pub use server::guarantees::{StatementCount, WaitCount};
 pub use server::login_rules::RuledLogin;
 pub use server::{ClusterView, NoCluster, Server, ServerConfig, TRANSACTION_BYTES_DEFAULT};

@@ -176,7 +176,7 @@ async fn copy(
 
 /// Besides the data: which spans to erase, and statistics, because a standby counts no writes that would start an analysis.
 fn system_spans() -> Vec<Span> {
-    let others = [dropped_rows(), kept_rows(), Span::prefix(Key::system("statistics/"))];
+    let others = [dropped_rows(), kept_rows(), catalog::statistics::stored::all()];
     data_spans().into_iter().chain(others).collect()
 }
 

@@ -5,6 +5,7 @@ use super::{
     TxnOptions,
 };
 use crate::consistency::ReadWish;
+use crate::edge::Edge;
 use crate::error::KvResult;
 use crate::handoff::HandOff;
 use crate::history::{Export, ExportPage};
@@ -60,6 +61,9 @@ pub trait KvStore: TimestampOracle + Counters + ReserveDisk + WaitGraph + RangeA
 
     /// The node's provisional writes, if it takes any.
     fn hand_off(&self) -> Option<Arc<dyn HandOff>>;
+
+    /// The node's copy and its link, if it is an edge node.
+    fn edge(&self) -> Option<&dyn Edge>;
 
     /// From now on this node's commits of data must pass `guard`. The first guard stays.
     fn guard_writes(&self, guard: Arc<dyn WriteGuard>);

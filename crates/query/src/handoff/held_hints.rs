@@ -268,7 +268,7 @@ impl HeldHints {
         self.summary.origins.get(&origin).map_or(0, |stored| stored.settled)
     }
 
-    fn lacked_at(&self, at: Timestamp) -> DotSet {
+    pub fn lacked_at(&self, at: Timestamp) -> DotSet {
         self.held_beyond(|origin| {
             let merged = self.drained.get(&origin).and_then(|marks| {
                 let last = marks.partition_point(|(_, drained)| *drained <= at).checked_sub(1)?;

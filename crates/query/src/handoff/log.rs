@@ -149,7 +149,7 @@ impl HandOffLog {
             self.on_disk(move |store| store.append(changes, after, now_ms)).await?
         };
         let (told, mut answers) = tokio::sync::mpsc::unbounded_channel();
-        for (node, address) in self.sender.liveness.reachable() {
+        for (node, address) in self.holders() {
             if self.store.state.lock().missing(node).len() > AWAITED_HINTS_MAX {
                 continue;
             }
@@ -166,6 +166,14 @@ impl HandOffLog {
             nodes += 1;
         }
         Ok(LeftHint { dot, nodes })
+    }
+
+    /// The other nodes that can keep copies now. An edge node makes none: its commits must not wait for its link.
+    fn holders(&self) -> Vec<(NodeId, String)> {
+        match self.sender.edge() {
+            Some(_) => Vec::new(),
+            None => self.sender.liveness.reachable(),
+        }
     }
 
     /// Until the upgrade is finished, a node of the previous release may get these hints as copies, or open this directory.
@@ -301,6 +309,11 @@ impl HandOffLog {
         Some(Arc::new(overlay))
     }
 
+    /// Their dots.
+    pub fn lacked_at(&self, at: Timestamp) -> DotSet {
+        self.store.state.lock().lacked_at(at)
+    }
+
     /// Snapshots of `spans` from here on have all that was forgotten.
     pub fn forgotten_in(&self, spans: &[Span]) -> Timestamp {
         self.store.state.lock().forgotten_in(spans)
@@ -352,7 +365,7 @@ impl HandOffLog {
     /// Tells the others what waits here, learns what became of it, and gives them what they lack.
     async fn compare(&self) {
         self.store.state.lock().begin_round();
-        let others = self.sender.liveness.reachable();
+        let others = self.holders();
         // Side by side: one that does not answer must not hold up the others.
         let compared = others.iter().map(|(node, address)| self.compare_with(*node, address));
         futures::future::join_all(compared).await;
@@ -441,7 +454,7 @@ impl HandOff for HandOffLog {
         self.note_drained(drained);
         let message = Message::Drained(drained.to_vec());
         // Who does not hear it asks later.
-        let others = self.sender.liveness.reachable();
+        let others = self.holders();
         let told = others.iter().map(|(_, address)| self.ask(address, &message));
         futures::future::join_all(told).await;
     }

@@ -16,6 +16,7 @@ use crate::reads::closing::{CLOSE_WAIT_MAX, ClosedTimestamps, PAUSE};
 use crate::reads::point_read::no_version;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
+use core_domain::edge::{Edge, LinkState};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, NodeId, Overlay, PointRead, RangeId, ReadWish, Span,
@@ -41,7 +42,7 @@ const ASKED_AT_ONCE: usize = 64;
 /// Picks snapshots that replicas serve without their leaders, and reads them.
 pub(crate) struct FollowerReads {
     pub(super) sender: Arc<RangeSender>,
-    oracle: Arc<OracleClient>,
+    pub(super) oracle: Arc<OracleClient>,
     pub(super) closed: Arc<ClosedTimestamps>,
     pub(super) pool: Arc<NodePool>,
     hand_off: HandOffSlot,
@@ -89,8 +90,8 @@ impl FollowerReads {
         if self.closed.is_alone() {
             return Ok(None);
         }
-        let is_first = self.oracle.draws.lock().seek();
-        if is_first {
+        let edge = self.sender.edge();
+        if edge.is_none() && self.oracle.draws.lock().seek() {
             // Without one timestamp of its own, a node can date nothing.
             let _ = tokio::time::timeout(SILENCE / 2, self.oracle.draw_noted()).await;
         }
@@ -101,6 +102,10 @@ impl FollowerReads {
                 KvError::Behind(format!("no snapshot within max_staleness {bound:?}: {error}"))
             })?,
         };
+        if let Some(edge) = edge {
+            let at = self.newest_cut(edge, (after, wish.wait_max), spans).await?;
+            return Ok(at.map(|at| (at, self.oracle.staleness(at))));
+        }
         let ceiling = wish.ceiling.unwrap_or(Timestamp::MAX);
         if after > ceiling {
             let text = format!(
@@ -236,6 +241,9 @@ impl FollowerReads {
         if self.closed.is_alone() {
             return false;
         }
+        if let Some(edge) = self.sender.edge() {
+            return edge.position() >= at || self.seek_own_cut(edge, at).await;
+        }
         let mut replicas = Vec::new();
         for span in spans {
             let (here, all_here) = self.sender.store.groups_over(span);
@@ -258,6 +266,19 @@ impl FollowerReads {
             let behind = replicas.iter().filter(|replica| self.closed.serves(replica, at) < at);
             let missed = behind.map(|replica| (replica.range(), Instant::now()));
             self.own_missed.lock().extend(missed);
+        }
+        reached
+    }
+
+    /// The same on an edge node. After a miss, its writers do not wait for a while.
+    async fn seek_own_cut(&self, edge: &dyn Edge, at: Timestamp) -> bool {
+        let missed = self.own_missed.lock().get(&SYSTEM_RANGE).copied();
+        if edge.link() == LinkState::CutOff || missed.is_some_and(|at| at.elapsed() < SILENCE) {
+            return false;
+        }
+        let reached = edge.reach(at, OWN_WAIT_MAX).await;
+        if !reached {
+            self.own_missed.lock().insert(SYSTEM_RANGE, Instant::now());
         }
         reached
     }
@@ -348,6 +369,8 @@ impl FollowerReads {
         }
         match wish.level {
             ConsistencyLevel::Strong => Ok(None),
+            // All replicas are equally far from there, and a leader never has to refuse.
+            _ if self.sender.edge().is_some() => Ok(None),
             _ => Ok(self.read_elsewhere(descriptor, request).await),
         }
     }
@@ -363,6 +386,9 @@ impl FollowerReads {
             return None;
         }
         let after = self.lowest(wish)?;
+        if let Some(edge) = self.sender.edge() {
+            return self.try_get_copied(edge, key, (after, wish));
+        }
         let replica = self.sender.store.group_at(key)?;
         let (at, version) = self.sender.evaluator().try_get_closed(&*replica, key, after)?;
         let range = replica.range();

@@ -122,7 +122,7 @@ pub(crate) async fn report(sender: Weak<RangeSender>) {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
         let Some(sender) = sender.upgrade() else { return };
-        if !sender.has_many_peers() {
+        if !sender.has_many_peers() || sender.edge().is_some() {
             continue;
         }
         let Some(system) = sender.system_descriptor() else {

@@ -53,7 +53,8 @@ impl RangeSender {
                 continue;
             }
             if self.time_left(started).is_zero() {
-                let reason = format!("no reachable node knows the range of {key}");
+                let unknown = || format!("no reachable node knows the range of {key}");
+                let reason = self.explain_link().unwrap_or_else(unknown);
                 return Err(KvError::Unavailable { range: RangeId(0), reason });
             }
             tokio::time::sleep(Duration::from_millis(if asked < 20 { 5 } else { 50 })).await;

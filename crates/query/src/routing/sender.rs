@@ -23,6 +23,7 @@ use crate::routing::request_kinds::{
 };
 use bytes::Bytes;
 use cluster::{Transport, TransportError};
+use core_domain::edge::{Edge, LinkState};
 use core_domain::fail_points::FailPoint;
 use core_domain::{
     Key, KvError, KvResult, NodeId, RangeId, RoundTrips, Span, TableId, Timestamp, WaitPolicy,
@@ -32,7 +33,7 @@ use placement::{Heard, Liveness, LocalNode, SILENCE, SendTuning};
 use replication::{Leadership, RangeDescriptor, Replica, ReplicaPlace, SYSTEM_RANGE, Store};
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use telemetry::trace;
 use transactions::{
@@ -74,6 +75,7 @@ pub(crate) struct RangeSender {
     pub(crate) epoch_leases: EpochLeases,
     /// When this node last sent or took a part of a large transaction.
     pub(crate) loaded_at: Mutex<Option<Instant>>,
+    pub(crate) edge: OnceLock<Arc<dyn Edge>>,
 }
 
 core_domain::thread_safe!(RangeSender);
@@ -104,6 +106,7 @@ impl RangeSender {
             this: this.clone(),
             evacuating: Mutex::default(),
             loaded_at: Mutex::default(),
+            edge: OnceLock::new(),
             epoch_leases: EpochLeases::default(),
             store: node.store.clone(),
             evaluator: node.evaluator.clone(),
@@ -151,9 +154,24 @@ impl RangeSender {
         &self.evaluator
     }
 
+    /// This node's copy and link, if it is an edge node.
+    pub(crate) fn edge(&self) -> Option<&dyn Edge> {
+        self.edge.get().map(|edge| &**edge)
+    }
+
+    /// Why no range can be reached, if this is an edge node without a link.
+    pub(crate) fn explain_link(&self) -> Option<String> {
+        let edge = self.edge().filter(|edge| !matches!(edge.link(), LinkState::Connected(_)))?;
+        let failure = edge.status().failure?;
+        Some(format!("this edge node is cut off from its cluster: {failure}"))
+    }
+
     /// Up to where all replicas here answer, so that a statement over any of them may have this snapshot. `None`:
     /// there are none. A replica that is moving here counts from when it votes.
     pub(crate) fn closed(&self) -> Option<Timestamp> {
+        if let Some(edge) = self.edge() {
+            return Some(edge.position());
+        }
         let mut groups = self.store.groups();
         groups.retain(|replica| {
             replica.is_rebuilding()
@@ -164,6 +182,9 @@ impl RangeSender {
 
     /// Up to where the replicas of `table` here answer; without any, up to where others are likely to.
     pub(crate) fn closed_in(&self, table: TableId) -> Timestamp {
+        if let Some(edge) = self.edge() {
+            return edge.position();
+        }
         let closed = |replica: &Arc<Replica>| self.evaluator.closed(&**replica);
         let (here, _) = self.store.groups_over(&Span::prefix(Key::table_prefix(table)));
         let newest = || self.store.groups().iter().map(closed).max();
@@ -644,6 +665,9 @@ impl RangeSender {
 
     /// Why a range is unavailable, with the replicas that are missing.
     fn explain(&self, descriptor: &RangeDescriptor, reason: &str) -> String {
+        if let Some(reason) = self.explain_link() {
+            return reason;
+        }
         let known = self.liveness.peers();
         let heard = self.liveness.heard();
         let is_silent = |node: NodeId| {

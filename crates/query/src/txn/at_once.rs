@@ -2,7 +2,6 @@
 //! as if nothing had been tried.
 
 use super::guesses;
-use crate::routing::sender::Served;
 use crate::txn::transaction::Transaction;
 use core_domain::probes::CodeProbe;
 use core_domain::{
@@ -112,7 +111,7 @@ impl Transaction {
             }
             grants.note(key, mode, &locked, stamp);
         }
-        self.served(Served { node: sender.node(), ..Served::default() });
+        self.served_here();
         Some(self.note_lock(key, mode, locked))
     }
 
@@ -171,7 +170,7 @@ impl Transaction {
             return None;
         }
         let answer = read()?;
-        self.served(Served { node: self.context.sender.node(), ..Served::default() });
+        self.served_here();
         Some(answer)
     }
 }

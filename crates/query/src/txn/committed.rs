@@ -14,6 +14,9 @@ use transactions::{ChangesRequest, RangeRequest, RangeResponse};
 impl KvCommitted for Transaction {
     async fn changes(&self, span: &Span, since: Timestamp, read_at: ReadAt) -> KvResult<Changes> {
         self.running()?;
+        if self.context.sender.edge().is_some() {
+            return Ok(Changes::Unlisted(span.clone()));
+        }
         let read_at = self.in_statement(read_at);
         let at = self.timestamp(read_at).await?;
         loop {

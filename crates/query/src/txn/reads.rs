@@ -91,6 +91,9 @@ pub(crate) async fn read(
     let mut left: Vec<usize> = (0..keys.len()).collect();
     // An index gives them in its own order. In theirs, the engine steps to neighbors instead of seeking each.
     left.sort_unstable_by_key(|at| &keys[*at]);
+    if !own && transaction.context.sender.get_copied((keys, at), &mut left, &mut values)? {
+        transaction.served_here();
+    }
     while !left.is_empty() {
         let shares = transaction.context.sender.take_by_range(&mut left, |i| &keys[i]).await?;
         let (mut asked, mut requests) = (Vec::new(), Vec::new());
@@ -150,6 +153,10 @@ pub(super) async fn read_first_range(
     at: Timestamp,
     own: bool,
 ) -> KvResult<SpansPage> {
+    if !own && let Some(page) = transaction.context.sender.scan_copied(spans, options, at)? {
+        transaction.served_here();
+        return Ok(page);
+    }
     let reverse = options.reverse;
     let (mut finished, mut rest) = (0, None::<Span>);
     while let Some((whole, later)) = spans[finished..].split_first() {

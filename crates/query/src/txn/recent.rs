@@ -56,7 +56,9 @@ pub(super) fn begin_recent(
     transaction: &Transaction,
     statement: RecentStatement,
 ) -> Option<Timestamp> {
-    if transaction.context.closed.is_alone() || !transaction.is_plain() {
+    // The oracle could not revoke the epoch lease of an edge node, so each schema change would wait for it to expire.
+    let is_edge = transaction.context.sender.edge().is_some();
+    if transaction.context.closed.is_alone() || is_edge || !transaction.is_plain() {
         return None;
     }
     let oracle = &transaction.context.oracle;

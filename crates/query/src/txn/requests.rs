@@ -91,6 +91,10 @@ impl Transaction {
         }
     }
 
+    pub(crate) fn served_here(&self) {
+        self.served(Served { node: self.context.sender.node(), ..Served::default() });
+    }
+
     pub(crate) fn served(&self, served: Served) {
         let mut state = self.state.lock();
         if !state.guarantee.replicas.contains(&served.node) {

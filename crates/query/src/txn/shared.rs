@@ -18,6 +18,8 @@ impl KvShared for Transaction {
         let state = self.state.lock();
         let is_plain = read_at == ReadAt::Snapshot
             && !self.is_by_quorum()
+            // No other node can call an edge node with its rows.
+            && self.context.sender.edge().is_none()
             && state.hints.is_none()
             && state.recent.is_none();
         Some(SharedSnapshot {

@@ -68,6 +68,7 @@ impl Transaction {
         };
         if let Some(past) = options.as_of
             && context.oracle.last_drawn().is_none_or(|(drawn, _)| past > drawn)
+            && context.sender.edge().is_none_or(|edge| past > edge.position())
             && past > context.oracle.draw().await?
         {
             return Err(KvError::Internal("a snapshot from the future was asked for".into()));

@@ -16,6 +16,7 @@ impl Model {
     pub fn on_replica_fact(&mut self, fact: ReplicaFact<'_>) -> Checked {
         match fact {
             ReplicaFact::Received(request) => self.on_request(request.innermost()),
+            ReplicaFact::CopyRead { request, response } => self.on_copy_read(request, response),
             ReplicaFact::Closed { span, at } => self.note_closed(span, at),
             ReplicaFact::Answered(answer) => {
                 self.on_read(&answer)?;
@@ -41,6 +42,18 @@ impl Model {
                     .extend(commit.reads.iter().map(|read| (read.span.clone(), None)));
                 Ok(())
             }
+            _ => Ok(()),
+        }
+    }
+
+    /// Rule 29. The gateway's exports were the reads that keep later commits above the cut.
+    fn on_copy_read(&self, request: &Request, response: &Response) -> Checked {
+        match (request, response) {
+            (Request::Get { keys, at }, Response::Values(values)) => keys
+                .iter()
+                .zip(values)
+                .try_for_each(|(key, value)| self.check_value(None, key, *at, value.as_deref())),
+            (Request::Scan(scan), Response::Page(page)) => self.check_page(None, scan, page),
             _ => Ok(()),
         }
     }

@@ -102,6 +102,15 @@ impl Site {
         nodes
     }
 
+    /// Starts an edge node, which dials the other machines. Returns when it serves.
+    pub fn start_edge(self, locality: &str) -> &'static Node {
+        let node = self.prepare(locality);
+        self.world.machine_by_index(node.index()).is_edge.set(true);
+        node.start();
+        node.wait_ready();
+        node
+    }
+
     /// A machine whose node is not started yet. `locality` may be empty.
     pub fn prepare(self, locality: &str) -> &'static Node {
         let machine = self.world.add_machine(FORMAT);

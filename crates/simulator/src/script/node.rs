@@ -8,6 +8,7 @@ use crate::inspect::{self, Finding};
 use crate::world::{Disk, Machine, World};
 use admin::status::{Health, Status};
 use core_domain::NodeId;
+use core_domain::edge::{Edge, EdgeStatus};
 use node::decommission::{Action, Progress, Request};
 use node::recovery::Survivors;
 use std::cell::{Cell, RefCell};
@@ -98,6 +99,14 @@ impl Node {
     /// It must serve.
     pub fn id(&self) -> u64 {
         self.machine.serving().expect("the node serves").components.identity.node.0
+    }
+
+    /// It must be an edge node that serves.
+    pub fn edge_status(&self) -> EdgeStatus {
+        let process = inspect::is_serving(self.machine).expect("the node serves");
+        let kv = process.serving().expect("it was just asked").components.server.kv.clone();
+        let status = wait(process.run(async move { kv.edge().map(Edge::status) }));
+        status.flatten().expect("an edge node that lives")
     }
 
     /// Waits until the node serves.

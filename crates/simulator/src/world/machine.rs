@@ -18,6 +18,8 @@ pub struct Machine {
     pub index: usize,
     pub address: RefCell<String>,
     pub locality: RefCell<Locality>,
+    /// Its node is an edge node. No other machine dials it.
+    pub is_edge: Cell<bool>,
     pub disk: RefCell<Arc<Disk>>,
     pub binary_version: Cell<u32>,
     pub wall_offset_ms: Cell<i64>,
@@ -47,6 +49,7 @@ impl Machine {
             index,
             address: RefCell::new(address),
             locality: RefCell::new(locality),
+            is_edge: Cell::new(false),
             disk: RefCell::new(Disk::empty()),
             binary_version: Cell::new(binary_version),
             wall_offset_ms: Cell::new(0),

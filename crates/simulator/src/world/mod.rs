@@ -222,7 +222,8 @@ impl World {
 
     /// Those that belong to the cluster, whether or not they run.
     pub fn machines(&self) -> Vec<&'static Machine> {
-        self.machines.borrow().iter().copied().filter(|machine| !machine.is_retired.get()).collect()
+        let is_member = |machine: &&Machine| !machine.is_retired.get() && !machine.is_edge.get();
+        self.machines.borrow().iter().copied().filter(is_member).collect()
     }
 
     /// The `nth` of [`machines`](Self::machines), counted round and round.
@@ -237,10 +238,10 @@ impl World {
     }
 
     /// The `--join` of a process that starts now.
-    fn join_list(&self) -> Vec<String> {
+    fn join_list(&self, is_edge: bool) -> Vec<String> {
         let addresses: Vec<String> =
             self.machines().iter().map(|machine| machine.address()).collect();
-        if addresses.len() > 1 { addresses } else { Vec::new() }
+        if addresses.len() > 1 || is_edge { addresses } else { Vec::new() }
     }
 }
 

@@ -85,7 +85,8 @@ impl Process {
             host: host.clone(),
         };
         let config = Config {
-            join: world.join_list(),
+            join: world.join_list(machine.is_edge.get()),
+            is_edge: machine.is_edge.get(),
             locality: machine.locality.borrow().clone(),
             binary_version: binary,
             raft: Tuning { log_entries_max: plan.log_entries_max, ..Tuning::default() },

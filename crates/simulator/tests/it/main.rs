@@ -1,5 +1,6 @@
 //! Seeds of the simulator, and hand-written tests on its clusters.
 
+mod edges;
 mod failover;
 mod isolation;
 mod nonvoters;

@@ -67,13 +67,13 @@ struct State {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Question {
+pub struct ClockQuestion {
     timeline_version: (i64, usize),
 }
 
 /// Times are microseconds since 1970.
 #[derive(Serialize, Deserialize)]
-struct Answer {
+pub struct ClockAnswer {
     node: NodeId,
     machine: i64,
     cluster: Option<i64>,
@@ -138,6 +138,34 @@ impl ClusterClock {
             () = self.agreed() => {}
             _ = tokio::time::timeout(ROUND_INTERVAL, self.refresh()) => {}
         }
+    }
+
+    /// What this node asks another's clock.
+    pub fn question(&self) -> ClockQuestion {
+        ClockQuestion { timeline_version: self.timeline().version() }
+    }
+
+    pub fn answer(&self, question: &ClockQuestion) -> ClockAnswer {
+        let (state, timeline) = (self.state.lock(), self.timeline());
+        let is_newer = timeline.version() > question.timeline_version;
+        ClockAnswer {
+            node: self.node,
+            machine: machine_micros(),
+            cluster: state.base.map(|base| base + monotonic_micros()),
+            passed: state.passed,
+            timeline: is_newer.then(|| Timeline::clone(&timeline)),
+        }
+    }
+
+    /// For an edge node, whose own clock has no say: moves cluster time as far as `answer` proves it wrong. The question was `sent`
+    /// at these monotonic microseconds.
+    pub fn follow(&self, sent: i64, answer: ClockAnswer) {
+        if let Some(timeline) = answer.timeline {
+            self.learn(timeline);
+        }
+        let (mut state, time) = (self.state.lock(), answer.cluster.unwrap_or(answer.machine));
+        let base = state.base.unwrap_or_else(machine_base);
+        self.adopt(&mut state, base.max(time - monotonic_micros()).min(time - sent));
     }
 
     /// Returns once a second clock has had its say.
@@ -219,12 +247,12 @@ impl ClusterClock {
     }
 
     async fn read_peer(self: Arc<Self>, address: String) -> Result<(), TransportError> {
-        let question = record::encode(&Question { timeline_version: self.timeline().version() });
+        let question = record::encode(&self.question());
         let sent = monotonic_micros();
         let answer =
             self.transport.call(&address, CLOCK_SERVICE, question.into(), CALL_TIMEOUT).await?;
         let received = monotonic_micros();
-        let answer: Answer = record::decode("a peer's time", &answer)
+        let answer: ClockAnswer = record::decode("a peer's time", &answer)
             .map_err(|error| TransportError::Refused { address, reason: error.to_string() })?;
         if let Some(timeline) = answer.timeline {
             self.learn(timeline);
@@ -299,18 +327,9 @@ impl ClusterClock {
 #[async_trait]
 impl Handler for ClusterClock {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
-        let question: Question =
+        let question: ClockQuestion =
             record::decode("a call for the time", &payload).map_err(|error| error.to_string())?;
-        let (state, timeline) = (self.state.lock(), self.timeline());
-        let is_newer = timeline.version() > question.timeline_version;
-        let answer = Answer {
-            node: self.node,
-            machine: machine_micros(),
-            cluster: state.base.map(|base| base + monotonic_micros()),
-            passed: state.passed,
-            timeline: is_newer.then(|| Timeline::clone(&timeline)),
-        };
-        Ok(record::encode(&answer).into())
+        Ok(record::encode(&self.answer(&question)).into())
     }
 }
 

@@ -21,6 +21,11 @@ pub enum ReplicaFact<'a> {
     /// Before the request has any effect.
     Received(&'a RangeRequest),
     Answered(Answer<'a>),
+    /// An edge node has read its copy.
+    CopyRead {
+        request: &'a RangeRequest,
+        response: &'a RangeResponse,
+    },
     /// A replica is ready to serve follower reads up to `at`.
     Closed {
         span: &'a Span,
@@ -82,6 +87,14 @@ pub(super) fn report_follower_read(group: &dyn Group, exchange: impl FnOnce() ->
             descriptor,
             leader: None,
         }));
+    }
+}
+
+#[inline(always)]
+pub(super) fn report_copy_read(exchange: impl FnOnce() -> Exchange) {
+    if let Some(report) = REPLICA_FACTS.observer() {
+        let (request, response) = &exchange();
+        report(ReplicaFact::CopyRead { request, response });
     }
 }
 

@@ -5,6 +5,7 @@
 //! observer.rs    what the local replicas report: elections, splits, merges
 //! hand_over.rs   locks follow a leader transfer (rule 2)
 //! closed.rs      closed timestamps and follower reads
+//! copied.rs      reads of an edge node's copy
 //! timestamps.rs  the oracle, the schema epoch, the timeline
 //! locks.rs       lock waits, and the expiry of transactions
 //! garbage.rs     garbage collection in the local engine
@@ -12,6 +13,7 @@
 //! ```
 
 mod closed;
+mod copied;
 mod dispatch;
 pub mod facts;
 mod garbage;

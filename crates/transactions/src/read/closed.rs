@@ -20,6 +20,7 @@
 //! evaluating, and goes on above whatever may have been closed meanwhile.
 
 use super::Reader;
+use super::scan::fill_page;
 use crate::context::checks::{check_threshold, holds_lease};
 use crate::group::Group;
 use crate::node_state::NodeState;
@@ -117,7 +118,7 @@ impl Reader<'_> {
             }
             RangeRequest::Scan(scan) => {
                 scan.spans.iter().try_for_each(|span| check_span(&descriptor, span))?;
-                RangeResponse::Page(self.fill_page(scan.into(), &[], Some(&records))?.0)
+                RangeResponse::Page(fill_page(self.node, scan.into(), &[], Some(&records))?.0)
             }
             RangeRequest::Changes(changes) => {
                 check_span(&descriptor, &changes.span)?;

@@ -2,13 +2,14 @@
 
 use super::Reader;
 use crate::context::proposal::Obstacle;
+use crate::node_state::NodeState;
 use crate::propose::dead_runs::DEAD_KEYS_MIN;
 use crate::request::{RangeError, RangeResponse, ScanRequest, check_span};
 use crate::state::gate::Admission;
 use crate::state::hidden::fates;
 use crate::state::intents::refuse;
 use core_domain::limits::Limit;
-use core_domain::{PageBuilder, Span, SpansPage, Timestamp, TxnId};
+use core_domain::{KvResult, PageBuilder, Span, SpansPage, Timestamp, TxnId};
 use storage::SpanReader;
 use storage::gc::Run;
 use storage::hidden::Fates;
@@ -45,7 +46,7 @@ impl From<ScanRef<'_>> for ScanRequest {
 
 /// What a scan had to step over.
 #[derive(Default)]
-pub(super) struct Stepped {
+pub(crate) struct Stepped {
     versions: u64,
     /// The longest run of deleted keys.
     run: Option<Run>,
@@ -99,7 +100,7 @@ impl Reader<'_> {
             (met, leaps, dead.moment(), state.view(own))
         };
         let reading = view.reading(at);
-        let (page, stepped) = self.fill_page(scan, &leaps, fates(&reading))?;
+        let (page, stepped) = fill_page(self.node, scan, &leaps, fates(&reading))?;
         let undecided = match &reading {
             Some(reading) => reading.check(&spans[0].start)?,
             None => None,
@@ -121,31 +122,6 @@ impl Reader<'_> {
             None => self.note_steps(admission, stepped, moment),
         }
         Ok(page)
-    }
-
-    /// Reads the page from this replica's versions. `leaps` are runs of deleted keys to skip.
-    pub(super) fn fill_page(
-        &self,
-        scan: ScanRef<'_>,
-        leaps: &[Run],
-        fates: Option<&dyn Fates>,
-    ) -> Result<(SpansPage, Stepped), RangeError> {
-        let ScanRef { spans, at, reverse, rows_max, bytes_max, pushdown } = scan;
-        let mut reader = SpanReader::new(self.engine(), spans, at, reverse, leaps, fates);
-        let decoder = self.node.pushdown_decoder.get();
-        let pushdown = pushdown.zip(decoder).and_then(|(bytes, decode)| decode(bytes));
-        let mut page = PageBuilder::new(rows_max, bytes_max, pushdown.as_deref());
-        let page = 'full: {
-            for span in spans {
-                if let Some(last) = reader.visit(span, |key, value| page.push(key, value))? {
-                    break 'full page.cut(span, reverse, last.as_ref());
-                }
-                page.finish_span();
-            }
-            page.finish()
-        };
-        let (versions, run) = reader.finish();
-        Ok((page, Stepped { versions, run }))
     }
 
     /// Whether nothing was written to the runs that were skipped.
@@ -176,4 +152,29 @@ impl Reader<'_> {
             Some(moment) => state.flights.remember_dead(run, moment),
         }
     }
+}
+
+/// Reads the page from this node's versions. `leaps` are runs of deleted keys to skip.
+pub(crate) fn fill_page(
+    node: &NodeState,
+    scan: ScanRef<'_>,
+    leaps: &[Run],
+    fates: Option<&dyn Fates>,
+) -> KvResult<(SpansPage, Stepped)> {
+    let ScanRef { spans, at, reverse, rows_max, bytes_max, pushdown } = scan;
+    let mut reader = SpanReader::new(&*node.engine, spans, at, reverse, leaps, fates);
+    let decoder = node.pushdown_decoder.get();
+    let pushdown = pushdown.zip(decoder).and_then(|(bytes, decode)| decode(bytes));
+    let mut page = PageBuilder::new(rows_max, bytes_max, pushdown.as_deref());
+    let page = 'full: {
+        for span in spans {
+            if let Some(last) = reader.visit(span, |key, value| page.push(key, value))? {
+                break 'full page.cut(span, reverse, last.as_ref());
+            }
+            page.finish_span();
+        }
+        page.finish()
+    };
+    let (versions, run) = reader.finish();
+    Ok((page, Stepped { versions, run }))
 }

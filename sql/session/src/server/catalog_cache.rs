@@ -11,6 +11,9 @@
 //! Sessions that ask no leader, causal and eventual ones, hear of a change together with the closed timestamps that
 //! they read at. If the new schema is not to be had, they read what was there before it.
 //!
+//! An edge node takes every catalog from its copy, so the tables of the copy always fit it. A strong statement there waits until the
+//! copy has the newest one.
+//!
 //! A catalog that only replicas vouch for is good enough to read what they have. Whoever asks leaders by it has drawn a
 //! timestamp first, and so looks again.
 
@@ -19,6 +22,7 @@ use super::change_times::ChangeTimes;
 use super::read_only::ReadOnlyGate;
 use catalog::FunctionResults;
 use catalog::{Catalog, Oid, bootstrap, persistence};
+use core_domain::edge::{Edge, LinkState};
 use core_domain::history::{Export, Versions};
 use core_domain::{
     ClusterVersion, ConsistencyLevel, Feature, KvError, KvLocks, KvReads, KvStore, LockMode,
@@ -42,6 +46,8 @@ const GLANCE: Duration = Duration::from_millis(100);
 const ANNOUNCED_WAIT_MAX: Duration = Duration::from_secs(1);
 /// After a glance in vain, nobody else tries for so long.
 const GLANCE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long an edge node waits for its copy to have a catalog that it needs.
+const COPY_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub struct CatalogCache {
     kv: Arc<dyn KvStore>,
@@ -65,6 +71,8 @@ pub struct CatalogCache {
     /// A version that another node has committed; zero after a failure to load it.
     announced: AtomicU64,
     loading: tokio::sync::Mutex<()>,
+    /// On an edge node. `loading` may be held for as long as its link takes to fail.
+    following: tokio::sync::Mutex<()>,
     /// This node's copy, and up to when it was the newest; until the first load.
     copy: Mutex<Option<(CatalogCopy, Timestamp)>>,
     /// If this node started with its copy or with what its replicas had: up to when that was the newest. Else zero.
@@ -87,6 +95,7 @@ impl CatalogCache {
             past: Mutex::default(),
             announced: AtomicU64::new(0),
             loading: tokio::sync::Mutex::new(()),
+            following: tokio::sync::Mutex::new(()),
             copy: Mutex::default(),
             copied_at: AtomicU64::new(0),
         }
@@ -147,7 +156,13 @@ impl CatalogCache {
     /// The newest catalog if a leader answers at once, else the one known here: a role that was
     /// changed on another node must not get in once more.
     pub async fn for_login(self: &Arc<Self>) -> SqlResult<Arc<Catalog>> {
-        let known = self.current().await?;
+        let mut known = self.current().await?;
+        if let Some(edge) = self.kv.edge() {
+            known = self.follow_copy(edge).await?;
+            if edge.link() == LinkState::CutOff {
+                return Ok(known);
+            }
+        }
         let newest = tokio::time::timeout(GLANCE, Box::pin(self.refresh())).await;
         Ok(newest.ok().and_then(Result::ok).unwrap_or(known))
     }
@@ -177,11 +192,19 @@ impl CatalogCache {
     fn look_in_background(self: &Arc<Self>) {
         let cache = self.clone();
         tokio::spawn(async move {
-            if let Err(error) = cache.refresh().await {
+            let looked = match cache.kv.edge() {
+                Some(edge) => cache.follow_copy(edge).await,
+                None => cache.refresh().await,
+            };
+            if let Err(error) = looked {
                 tracing::debug!(
                     target: "sql::server::catalog_cache",
                     %error, "cannot look at the catalog version"
                 );
+            }
+            if cache.kv.edge().is_some() {
+                let now = cache.start.elapsed().as_millis() as u64;
+                cache.checked_at_ms.store(now, Ordering::Relaxed);
             }
             cache.checking.store(false, Ordering::Release);
         });
@@ -227,7 +250,7 @@ impl CatalogCache {
 
     /// As `catch_up` if leaders answer at once. False: this node may be cut off, and follows what its
     /// replicas have of the catalog.
-    pub(crate) async fn glance(&self) -> bool {
+    async fn glance(&self) -> bool {
         let now = || self.start.elapsed().as_millis() as u64;
         if now() < self.glance_at_ms.load(Ordering::Relaxed) {
             return !self.is_outdated();
@@ -239,6 +262,40 @@ impl CatalogCache {
         self.glance_at_ms.store(next, Ordering::Relaxed);
         let _ = tokio::time::timeout(GLANCE, self.recall()).await;
         !self.is_outdated()
+    }
+
+    /// Whether the known catalog is right for a causal or eventual statement at `snapshot`, after what effort such a statement is worth.
+    /// `writes`: it is provisional, and should follow the newest catalog if that is to be had.
+    ///
+    /// # Errors
+    /// On an edge node: the statement reads at the leaders, and the copy does not have their catalog.
+    pub(crate) async fn learn_nearby(&self, snapshot: Timestamp, writes: bool) -> SqlResult<bool> {
+        let Some(edge) = self.kv.edge() else {
+            return Ok(match writes {
+                true => self.glance().await || self.is_right_at(snapshot),
+                false => self.is_right_at(snapshot) || self.glance().await,
+            });
+        };
+        self.follow_copy(edge).await?;
+        if !self.is_right_at(snapshot) {
+            self.catch_up().await?;
+        }
+        Ok(true)
+    }
+
+    /// Takes the catalog of the newest cut. It asks no other node, unless this one has no copy yet.
+    async fn follow_copy(&self, edge: &dyn Edge) -> SqlResult<Arc<Catalog>> {
+        if self.peek().is_none() {
+            reach(edge, Timestamp::ZERO).await?;
+        }
+        let is_behind = || edge.position().0 > self.newest_at.load(Ordering::Acquire);
+        if is_behind() {
+            let _one_at_a_time = self.following.lock().await;
+            if is_behind() {
+                self.read_here(persistence::span()).await?;
+            }
+        }
+        self.peek().ok_or_else(|| SqlError::internal("this edge node's copy has no catalog"))
     }
 
     /// Catches up, and so ends the [`ceiling`](Self::ceiling). Returns false if the leaders have not answered by `deadline`.
@@ -326,6 +383,16 @@ impl CatalogCache {
             }
             _ => None,
         };
+        if let (Some(edge), Some(read), Some(told)) = (self.kv.edge(), &version, told) {
+            if self.follow_copy(edge).await?.version() < told {
+                reach(edge, read.seen).await?;
+            }
+            let known = self.follow_copy(edge).await?;
+            if known.version() == told {
+                self.is_newest_at(read.at);
+            }
+            return Ok(known);
+        }
         // In this order: `known` is at least as new as the catalog at `known_at`.
         let known_at = Timestamp(self.newest_at.load(Ordering::Acquire));
         let known = self.current.read().clone();
@@ -364,6 +431,9 @@ impl CatalogCache {
     }
 
     async fn first(self: &Arc<Self>) -> SqlResult<Arc<Catalog>> {
+        if let Some(edge) = self.kv.edge() {
+            return self.follow_copy(edge).await;
+        }
         // It goes on by itself: it may have to write the first catalog.
         let cache = self.clone();
         let mut asking = tokio::spawn(async move { cache.refresh().await });
@@ -447,6 +517,14 @@ impl CatalogCache {
             }
         }
         Ok(first)
+    }
+}
+
+async fn reach(edge: &dyn Edge, at: Timestamp) -> SqlResult<()> {
+    let text = "this edge node's copy does not have the cluster's newest schema yet";
+    match edge.reach(at, COPY_WAIT_MAX).await {
+        true => Ok(()),
+        false => Err(KvError::Behind(text.into()).into()),
     }
 }
 

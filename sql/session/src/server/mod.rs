@@ -12,6 +12,7 @@
 //! changes.rs            the progress of schema changes, and disk space for them
 //! cluster_settings.rs   what ALTER SYSTEM stores
 //! column_upkeep.rs      sizes the column cache, and runs its background task
+//! edge_schema.rs        which tables an edge node copies
 //! guarantees.rs         statement counts by guarantee
 //! job_host.rs           starts and cancels jobs
 //! key_usage.rs          what each encryption key covers
@@ -33,6 +34,7 @@
 //! repair.rs             range checks, and what a recovery needs of SQL
 //! sequence_reserves.rs  keeps this node's reserves of sequence values filled
 //! services.rs           the traits through which services register
+//! sites.rs              what the cluster knows of its edge nodes
 //! sizes.rs              the sizes of tables and indexes
 //! temporary.rs          the storage of temporary tables
 //! throttle.rs           slows down the guessing of passwords
@@ -55,6 +57,7 @@ pub mod cluster_settings;
 mod column_upkeep;
 pub(crate) mod copies;
 pub(crate) mod custody;
+pub(crate) mod edge_schema;
 mod function_results;
 pub(crate) mod guarantees;
 mod job_host;
@@ -76,6 +79,7 @@ mod repair;
 pub mod sequence_reserves;
 pub mod services;
 mod sightings;
+mod sites;
 pub(crate) mod sizes;
 mod statistics;
 mod temporary;

@@ -131,12 +131,18 @@ async fn learn_schema(
 ) -> SqlResult<bool> {
     let catalog = &session.server.catalog;
     let is_provisional = session.txn.replication == Some(ReplicationMode::Provisional);
-    match (plan.planned.plan.writes(), is_provisional) {
-        (true, true) => Ok(catalog.glance().await || catalog.is_right_at(snapshot)),
-        (false, _) if kv.statement().guarantee.served != ConsistencyLevel::Strong => {
-            Ok(catalog.is_right_at(snapshot) || catalog.glance().await)
-        }
-        _ => catch_up(session).await.map(|()| true),
+    let writes = plan.planned.plan.writes();
+    let is_nearby = match writes {
+        true => is_provisional,
+        false => kv.statement().guarantee.served != ConsistencyLevel::Strong,
+    };
+    if !is_nearby {
+        return catch_up(session).await.map(|()| true);
+    }
+    tokio::select! {
+        biased;
+        is_known = catalog.learn_nearby(snapshot, writes) => is_known,
+        error = session.core.limit_reached(session.limits()) => Err(error),
     }
 }
 
