@@ -4,8 +4,10 @@
 //! whether a table has changed, so a table that no transaction writes costs the same for one edge node as for a thousand. All of that
 //! is a cache: an edge node may change its gateway between any two calls.
 
+use crate::holds::Holds;
 use crate::messages::{
-    Answer, Contact, Digest, EDGE_SERVICE, Forwarded, Request, SeenMember, Welcome, decode, encode,
+    Answer, Contact, Digest, EDGE_SERVICE, Forwarded, Outdated, Page, Request, SeenMember, Welcome,
+    decode, encode,
 };
 use crate::pages;
 use admission::Priority;
@@ -91,6 +93,7 @@ struct Service {
     /// By the timestamps of their rounds.
     checks: Mutex<BTreeMap<Timestamp, Checks>>,
     reads: Semaphore,
+    holds: Holds,
 }
 
 impl Gateway {
@@ -98,7 +101,8 @@ impl Gateway {
     pub fn serve(self) {
         let (transport, (round, selections, checks)) = (self.transport.clone(), Default::default());
         let reads = Semaphore::new(READS_AT_ONCE);
-        let service = Service { parts: self, round, selections, checks, reads };
+        let service =
+            Service { parts: self, round, selections, checks, reads, holds: Holds::default() };
         transport.register(EDGE_SERVICE, Arc::new(service));
     }
 }
@@ -120,7 +124,7 @@ impl Handler for Service {
                 encode(&self.read(self.changed(node, tables, after, upto)).await)
             }
             Request::Fetch { spans, upto, bytes_max } => {
-                encode(&self.read(pages::fetch(kv, &spans, upto, bytes_max)).await)
+                encode(&self.read(self.fetch(&spans, upto, bytes_max)).await)
             }
             Request::Count { spans, upto, grain } => {
                 encode(&self.read(pages::count(kv, &spans, upto, grain)).await)
@@ -188,6 +192,19 @@ impl Service {
         let new = Arc::new(Selection { version, locality, digest, tables });
         self.selections.lock().insert(report.node, new.clone());
         new
+    }
+
+    async fn fetch(
+        &self,
+        spans: &[Outdated],
+        upto: Timestamp,
+        bytes_max: usize,
+    ) -> Answer<Vec<Page>> {
+        let pages = pages::fetch(&self.parts.kv, spans, upto, bytes_max).await?;
+        if pages.last().map(|page| &page.end) != spans.last().map(|last| &last.span.end) {
+            self.holds.renew(&*self.parts.kv, upto).await?;
+        }
+        Ok(pages)
     }
 
     async fn changed(

@@ -514,7 +514,12 @@ mod tests {
         let service = service(kv, record);
         let join = async |address: &str| {
             service
-                .admit(&JoinRequest { address: address.into(), listed_as: None, has_keys: false })
+                .admit(&JoinRequest {
+                    address: address.into(),
+                    listed_as: None,
+                    has_keys: false,
+                    is_edge: false,
+                })
                 .await
                 .unwrap()
                 .node

@@ -100,7 +100,8 @@ fn an_edge_finds_the_deletions_that_the_centre_has_forgotten(site: Site) {
 
 #[apply(simulated_cluster!)]
 fn catching_up_resumes_after_breaks_and_restarts_and_shows_only_whole_commits(site: Site) {
-    [Limit::EdgePageBytes, Limit::EdgeTallyRows].map(Limit::shrink);
+    Limit::EdgePageBytes.shrink();
+    Limit::EdgeTallyRows.shrink();
     let mut chain = Chain::start(site);
     chain.session.commit("ALTER SYSTEM SET gc_retention = '1s'");
     for round in 0..6 {
