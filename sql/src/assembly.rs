@@ -40,6 +40,7 @@ pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
     services.hand_off.register(Box::new(Merges));
     services.job_tasks.push(job_runner);
     services.job_tasks.push(slot_upkeep);
+    services.job_tasks.push(session::server::sites::upkeep);
     services.job_tasks.push(session::server::sequence_reserves::upkeep);
     services.job_tasks.push(standby_watch);
     Server::new(kv, config, &optimizer::CostBased, services)

@@ -43,6 +43,7 @@ pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::{FeedStatus, feed_statuses};
 pub use handoff::drain::drain_hand_off;
 pub use pgstream::Dialer;
+pub use session::server::sites::edge_infos;
 pub use session::{
     Announcement, Arrival, Change, Loss, Mobility, Permits, ProxiedLogin, QueuePlace, Rehearsal,
     Reopened, Sealed, Sequel, SessionAddress, lost_transaction,
@@ -59,5 +60,5 @@ pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_error::{Notice, Severity, SqlError, SqlResult};
 pub use standby::status::{StandbyStatus, standby_status};
-pub use system_tables::{KeyUsage, TlsInfo};
+pub use system_tables::{EdgeInfo, EdgeState, KeyUsage, TlsInfo};
 pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

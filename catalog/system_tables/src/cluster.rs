@@ -34,6 +34,7 @@ pub(crate) fn rows_of(name: &str) -> Option<Rows> {
 pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "nodes" => nodes,
+        "edges" => operations::edges,
         "ranges" => ranges,
         "conflicts" => conflicts,
         "provisional_writes" => provisional_writes,

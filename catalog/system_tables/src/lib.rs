@@ -86,7 +86,8 @@ pub use context::activity::{
     RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
 };
 pub use context::operations::{
-    JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo, VersionInfo,
+    EdgeInfo, EdgeState, JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo,
+    VersionInfo,
 };
 pub use context::sought::Sought;
 pub use context::{

@@ -1,5 +1,5 @@
 //! `shanghai.jobs`, `shanghai.recoverable`, `shanghai.sequence_reserves`, `shanghai.versions`,
-//! `shanghai.encryption_keys` and `shanghai.check_ranges()`.
+//! `shanghai.edges`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
 
 use crate::VirtualContext;
 use crate::row::{Row, time};
@@ -84,6 +84,29 @@ pub(crate) fn versions(
             .put("binary_version", node.binary.map(u64::from))
             .put("cluster_version", node.cluster.map(u64::from))
             .put("problem", node.problem.as_deref())
+            .done()
+    });
+    rows.collect()
+}
+
+pub(crate) fn edges(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.edges.iter().map(|edge| {
+        Row::new(table)
+            .put("node_id", edge.node)
+            .put("state", edge.state.as_str())
+            .put("locality", edge.locality.to_string())
+            .put("last_contact", time(Some(edge.last_contact)))
+            .put("gateway", edge.gateway)
+            .put("backlog", edge.backlog)
+            .put("copied_at", time(edge.copied_at))
+            .put("tables_missing", edge.tables_missing)
+            .put("release", &edge.release)
+            .put("needs_upgrade", edge.needs_upgrade)
+            .put("is_disk_full", edge.is_disk_full)
             .done()
     });
     rows.collect()

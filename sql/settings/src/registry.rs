@@ -962,6 +962,12 @@ const OWN: &[Spec] = &[
         "The cluster counts as degraded while background work has made no progress for longer.",
     ),
     user("event_triggers", "on", Domain::Bool, "Lets event triggers fire."),
+    node(
+        "edge_away_max",
+        "2592000000",
+        Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
+        "Sets how long an edge node may be away before it is overdue.",
+    ),
 ];
 
 /// The position of a setting, by PostgreSQL's case-insensitive names and their old spellings.

@@ -59,6 +59,7 @@ pub struct VirtualContext {
     pub events: Vec<EventInfo>,
     pub jobs: Vec<JobInfo>,
     pub recoverable: Vec<operations::RecoverableInfo>,
+    pub edges: Vec<operations::EdgeInfo>,
     pub sequence_reserves: Vec<operations::ReserveInfo>,
     pub slots: Vec<SlotInfo>,
     /// Their connection strings have only what the role may see.

@@ -1,4 +1,4 @@
-//! The jobs, versions, encryption keys and range checks that system relations show.
+//! The jobs, versions, edge nodes, encryption keys and range checks that system relations show.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +33,48 @@ pub struct VersionInfo {
     pub binary: Option<u32>,
     pub cluster: Option<u32>,
     pub problem: Option<String>,
+}
+
+/// An edge node as of its last contact. Times are microseconds since 1970.
+#[derive(Clone, Debug, Default)]
+pub struct EdgeInfo {
+    pub node: u64,
+    pub state: EdgeState,
+    pub locality: core_domain::Locality,
+    pub last_contact: i64,
+    pub gateway: u64,
+    /// Its provisional transactions that were not merged yet.
+    pub backlog: u64,
+    /// Up to when its copy had all commits. `None` if it had no copy.
+    pub copied_at: Option<i64>,
+    pub tables_missing: u64,
+    pub release: String,
+    /// Its binary is too old for the cluster version.
+    pub needs_upgrade: bool,
+    pub is_disk_full: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EdgeState {
+    Connected,
+    #[default]
+    Away,
+    /// Away for longer than `edge_away_max`.
+    Overdue,
+    Removed,
+}
+
+impl EdgeState {
+    pub const ALL: [Self; 4] = [Self::Connected, Self::Away, Self::Overdue, Self::Removed];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Connected => "connected",
+            Self::Away => "away",
+            Self::Overdue => "overdue",
+            Self::Removed => "removed",
+        }
+    }
 }
 
 /// The files that need one encryption key, on one node or in one backup location.

@@ -157,6 +157,8 @@ pub enum ReplicationCall<'a> {
     PublishedTables(Vec<&'a str>),
     IsPublishable(u32),
     IdentityIndex(u32),
+    /// With the id of the edge node.
+    RemoveEdge(i64),
     Standby(StandbyCall<'a>),
 }
 

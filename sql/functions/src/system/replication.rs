@@ -1,6 +1,6 @@
-//! The functions of logical replication (manual, 9.28.6) and of standby clusters. The session carries them out.
+//! The functions of logical replication (manual, 9.28.6), of standby clusters and of edge nodes. The session carries them out.
 
-use crate::args::{interval, oid, text};
+use crate::args::{int8, interval, oid, text};
 use datum::Datum;
 use expr::registry::Registry;
 use expr::session_facts::StandbyCall;
@@ -45,6 +45,9 @@ pub(crate) fn register(r: &mut Registry) {
             )
         });
     }
+    r.strict("remove_edge(node_id int8) void", |args, call| {
+        value(ReplicationCall::RemoveEdge(int8(args, 0)?), call).map(|_| Datum::void())
+    });
     register_standbys(r);
     register_slots(r);
 }

@@ -7,6 +7,7 @@ mod commit_timestamps;
 mod connection;
 mod counters;
 mod definitions;
+mod edge_functions;
 mod host;
 mod large_objects;
 mod privileges;

@@ -1,7 +1,7 @@
 //! The SQL functions of logical replication. As in PostgreSQL, those on slots take effect at once, whatever becomes of the
 //! caller's transaction.
 
-use super::{Facts, standby_functions};
+use super::{Facts, edge_functions, standby_functions};
 use crate::server::services::SlotRead;
 use crate::session_core::identity::require_replication;
 use catalog::publishing;
@@ -32,6 +32,7 @@ impl Facts {
         let row = match call {
             C::PublishedTables(names) => return self.published_tables(names),
             C::Standby(call) => return standby_functions::call(self, call),
+            C::RemoveEdge(node) => edge_functions::remove(self, node).map(|()| Row::new())?,
             C::Changes { slot, upto, count, options, consumes } => {
                 let request = SlotRead { slot, upto, count, options: &options, consumes };
                 let check_cancel = || self.check_cancel();

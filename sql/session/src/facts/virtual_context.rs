@@ -5,6 +5,7 @@ use super::built_ins::{self, CASTS, OPERATORS};
 use crate::monitor::span_infos;
 use crate::server::lock_view::Locks;
 use crate::server::peers::Unheard;
+use crate::server::sites;
 use crate::session_core;
 use catalog::VirtualTable;
 use catalog::feeds::SubscriptionInfo;
@@ -132,6 +133,14 @@ impl Facts {
             "versions" => self.server.config.cluster_view.versions().await,
             _ => Vec::new(),
         };
+        let edges = match table.name {
+            "edges" => {
+                let unheard = Box::pin(sites::refresh(&self.server)).await?;
+                unheard.warn(&self.core, "latest contacts", "shown");
+                sites::edge_infos(&self.server)
+            }
+            _ => Vec::new(),
+        };
         let sequences = match table.name {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
@@ -200,6 +209,7 @@ impl Facts {
             subscriptions,
             range_checks,
             versions,
+            edges,
             key_usage,
             usage,
             statements,

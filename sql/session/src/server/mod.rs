@@ -79,7 +79,7 @@ mod repair;
 pub mod sequence_reserves;
 pub mod services;
 mod sightings;
-mod sites;
+pub mod sites;
 pub(crate) mod sizes;
 mod statistics;
 mod temporary;
@@ -341,6 +341,7 @@ pub struct Server {
     pub(crate) sessions: Arc<SessionRegistry>,
     pub(crate) logins: Logins,
     pub(crate) custody: custody::Custody,
+    sites: sites::Sites,
     throttle: Throttle,
     login_policy: Mutex<Arc<::login::Policy>>,
     has_unix_socket: AtomicBool,
@@ -408,6 +409,7 @@ impl Server {
             catalog,
             oids: OidBlock::default(),
             custody: custody::Custody::new(),
+            sites: sites::Sites::default(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             sightings: Sightings::default(),

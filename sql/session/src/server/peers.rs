@@ -14,11 +14,13 @@
 //! strong table locks          TableLocks ─▶ all, at once  see sql/locks/src/table/peers.rs
 //! a session that moves        Claim ─▶ its last node      see custody.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
+//! shanghai.edges              EdgeContacts, EdgeRemoved ─▶ all, at once
 //! ```
 //!
 //! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
 
 use super::registry::may_be_on;
+use super::sites::EdgeRecord;
 use super::{ClusterView, Server};
 use crate::monitor::statements::{self, StatementKey};
 use crate::session_core::SessionCore;
@@ -100,6 +102,10 @@ pub enum Question {
     },
     /// Answered by the [`ChangeProgress`](system_tables::ChangeProgress) of each session that has one, by process id. Needs cluster version 9.
     Changes,
+    /// Answered by the latest [`EdgeRecord`] of each edge node that calls that node. Needs cluster version 9.
+    EdgeContacts,
+    /// Answered by true. Needs cluster version 9.
+    EdgeRemoved(Box<EdgeRecord>),
     /// Each span with a limit. Answered by the node's id and the bytes that it holds of them, if it has no room for as many
     /// more. Needs cluster version 9.
     RoomForCopies(Vec<(Span, u64)>),
@@ -285,6 +291,11 @@ impl Server {
             Question::TableLocks(question) => self.locks.answer(&question),
             Question::Claim { session, by } => encode(&self.answer_claim(session, by)),
             Question::Changes => encode(&self.changes()),
+            Question::EdgeContacts => encode(&self.sites.contacts_of(self.config.node)),
+            Question::EdgeRemoved(record) => {
+                self.sites.learn(*record);
+                encode(&true)
+            }
             Question::RoomForCopies(spans) => encode(&self.lack_of_room(&spans)),
             Question::ReadOnly { is_read_only, since } => {
                 self.read_only.hear(is_read_only, since);

@@ -32,6 +32,7 @@ use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, ObjectName, OrderItem, Pos};
 
 /// Functions that are found in the schema `shanghai` too.
 const OWN_FUNCTIONS: &[&str] = &[
+    "remove_edge",
     "resolve_conflict",
     "standby_exchange",
     "standby_follow",
