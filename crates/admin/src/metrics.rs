@@ -3,7 +3,7 @@
 //! Components own their histograms and counters. Values that they keep for other purposes are read at each scrape.
 
 use crate::node::Node;
-use crate::status::Services;
+use crate::status::{OwnEdge, Services};
 use core_domain::NodeState;
 use core_domain::placement::REPLICAS_DEFAULT;
 use prometheus::TextEncoder;
@@ -11,8 +11,20 @@ use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::{self, LabelPair, MetricFamily, MetricType};
 use replication::{Leadership, RangeDescriptor, Replica, SYSTEM_RANGE};
+use sql::{EdgeInfo, EdgeState};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// An edge node leaves these out. They would raise alerts about the cluster whenever its link is down.
+const OF_THE_CENTRE: [&str; 7] = [
+    "shanghai_backup_age_seconds",
+    "shanghai_backup_chain_broken",
+    "shanghai_cluster_nodes",
+    "shanghai_feed_broken",
+    "shanghai_feed_lag_seconds",
+    "shanghai_replica_lag_seconds",
+    "shanghai_standby_lag_seconds",
+];
 
 /// The text of one scrape. `node`: `None` while it waits for a cluster.
 pub(crate) fn render(node: Option<&Node>) -> Result<String, prometheus::Error> {
@@ -253,7 +265,60 @@ fn samples(node: &Node) -> Vec<Metric> {
         let help = "Conflicts of provisional writes that this node has put on record.";
         Metric::counter("shanghai_conflicts_total", help, count as f64).label("strategy", strategy)
     }));
+    match OwnEdge::of(node) {
+        Some(edge) => {
+            metrics.retain(|metric| !OF_THE_CENTRE.contains(&metric.name));
+            metrics.extend(own_edge(&edge));
+        }
+        None => metrics.extend(edges(&sql::edge_infos(server))),
+    }
     metrics
+}
+
+/// No label names an edge node, because there may be thousands.
+fn edges(edges: &[EdgeInfo]) -> Vec<Metric> {
+    let mut metrics = Vec::from(EdgeState::ALL.map(|state| {
+        let count = edges.iter().filter(|edge| edge.state == state).count();
+        Metric::gauge("shanghai_edge_nodes", "The cluster's edge nodes by state.", count as f64)
+            .label("state", state.as_str())
+    }));
+    let listed = edges.iter().filter(|edge| edge.state != EdgeState::Removed);
+    metrics.push(Metric::gauge(
+        "shanghai_edge_backlog",
+        "Provisional transactions that waited on edge nodes at their last contacts.",
+        listed.map(|edge| edge.backlog).fold(0, u64::saturating_add) as f64,
+    ));
+    metrics
+}
+
+fn own_edge(edge: &OwnEdge) -> [Metric; 5] {
+    [
+        Metric::gauge(
+            "shanghai_edge_connected",
+            "1 while this edge node has a gateway.",
+            f64::from(edge.gateway().is_some()),
+        ),
+        Metric::gauge(
+            "shanghai_edge_copy_age_seconds",
+            "Age of this edge node's copy; +Inf if it has none.",
+            edge.copy_age.map_or(f64::INFINITY, |age| age.as_secs_f64()),
+        ),
+        Metric::gauge(
+            "shanghai_edge_tables_missing",
+            "Tables that this edge node should have, and has not copied yet.",
+            edge.status.tables_missing as f64,
+        ),
+        Metric::counter(
+            "shanghai_edge_sent_bytes_total",
+            "Bytes that this edge node has sent to gateways.",
+            edge.status.bytes_sent as f64,
+        ),
+        Metric::counter(
+            "shanghai_edge_received_bytes_total",
+            "Bytes that this edge node has received from gateways.",
+            edge.status.bytes_received as f64,
+        ),
+    ]
 }
 
 fn services(services: &Services) -> Vec<Metric> {

@@ -69,6 +69,10 @@ impl Node {
         trips.collect()
     }
 
+    pub(crate) fn is_edge(&self) -> bool {
+        self.server.kv.edge().is_some()
+    }
+
     pub fn id(&self) -> u64 {
         self.store.node().0
     }

@@ -58,6 +58,8 @@ pub struct EdgeStatus {
     pub link: LinkState,
     /// Since the last answer of a gateway. `None` if there was none since the start.
     pub silence: Option<Duration>,
+    /// How long `link` has been `Connected` without a break. Zero while it is not.
+    pub connected_for: Duration,
     /// Why the last call to a gateway has failed, until one succeeds.
     pub failure: Option<String>,
     /// A gateway has answered that call with a refusal, so the network is not the cause.

@@ -40,6 +40,11 @@ impl fmt::Display for NodeState {
 pub struct Locality(String);
 
 impl Locality {
+    /// Each as `name=value`.
+    pub fn tiers(&self) -> impl Iterator<Item = &str> {
+        self.0.split_terminator(',')
+    }
+
     /// How many tiers both have in common: the more, the nearer.
     pub fn shared_tiers(&self, other: &Self) -> usize {
         let tiers = self.0.split(',').zip(other.0.split(','));

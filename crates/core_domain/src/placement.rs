@@ -29,6 +29,10 @@ impl Localities {
         self.0.is_empty() || self.0.iter().any(|choice| locality.is_within(choice))
     }
 
+    pub fn choices(&self) -> &[Locality] {
+        &self.0
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

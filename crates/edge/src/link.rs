@@ -39,6 +39,8 @@ pub(crate) struct State {
     /// Contacts that have failed in a row.
     failures: usize,
     pub answered: Option<Instant>,
+    /// `None` unless `link` is `Connected`.
+    pub connected: Option<Instant>,
     pub round_trip: Duration,
     pub failure: Option<String>,
     pub is_refused: bool,
@@ -57,6 +59,7 @@ impl Link {
             turn: (node.0 as usize).checked_rem(addresses.len())?,
             failures: 0,
             answered: None,
+            connected: None,
             round_trip: Duration::ZERO,
             failure: None,
             is_refused: false,
@@ -85,6 +88,7 @@ impl Link {
         };
         (state.link, state.answered) = (LinkState::Connected(gateway), Some(Instant::now()));
         (state.failures, state.failure, state.is_refused) = (0, None, false);
+        state.connected.get_or_insert_with(Instant::now);
     }
 
     /// A contact has failed, so the next one goes to another address.
@@ -94,6 +98,7 @@ impl Link {
         if is_refused || !state.is_refused || state.turn.is_multiple_of(self.addresses.len()) {
             (state.failure, state.is_refused) = (Some(reason), is_refused);
         }
+        state.connected = None;
         state.failures += 1;
         state.turn += 1;
         if state.failures == self.addresses.len() {

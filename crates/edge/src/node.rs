@@ -94,6 +94,7 @@ impl Edge for EdgeNode {
         EdgeStatus {
             link: state.link,
             silence: state.answered.map(|answered| answered.elapsed()),
+            connected_for: state.connected.map_or(Duration::ZERO, |since| since.elapsed()),
             failure: state.failure,
             is_refused: state.is_refused,
             position: self.position(),

@@ -1,6 +1,6 @@
 //! `shanghai status`: prints what a node's `/health/cluster` says.
 
-use admin::status::{Health, NodeHealth, ServiceHealth, Status};
+use admin::status::{EdgeHealth, Health, NodeHealth, ServiceHealth, Status};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use clap::Args;
@@ -64,7 +64,11 @@ fn fetch(address: &str) -> Result<Health> {
 fn render(health: &Health) -> String {
     let seen_by =
         health.seen_by.map(|node| format!(", as node {node} sees it")).unwrap_or_default();
-    let mut text = format!("The cluster is {}{seen_by}.\n", health.status.as_str());
+    let status = health.status.as_str();
+    let mut text = match &health.edge {
+        Some(edge) => format!("This edge node is {status}. {}\n", link_of(edge)),
+        None => format!("The cluster is {status}{seen_by}.\n"),
+    };
     for cause in &health.causes {
         text += &format!("  - {}. {}\n", cause.message, cause.advice);
     }
@@ -91,6 +95,17 @@ fn render(health: &Health) -> String {
         text += &table(head, health.services.iter().map(service_row));
     }
     text + table(head, health.nodes.iter().map(row)).as_str()
+}
+
+fn link_of(edge: &EdgeHealth) -> String {
+    let link = edge.gateway.map_or_else(
+        || "It has no gateway".to_owned(),
+        |node| format!("Its gateway is node {node}"),
+    );
+    match edge.copy_age_ms {
+        Some(ms) => format!("{link}, and its copy is {} s old.", ms / 1000),
+        None => format!("{link}."),
+    }
 }
 
 fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {

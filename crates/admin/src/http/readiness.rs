@@ -31,7 +31,11 @@ fn ready_answer(verdict: Result<(), String>, clashes: &[Clash]) -> (StatusCode, 
 pub(super) async fn safe_to_stop(State(watched): State<Arc<Watched>>) -> (StatusCode, String) {
     let verdict = async {
         readiness(&watched).await?;
-        let survey = running(&watched)?.survey(true).await;
+        let status = running(&watched)?;
+        if status.node.is_edge() {
+            return Err("this is an edge node, which can stop at any time; ask another node about the centre".to_owned());
+        }
+        let survey = status.survey(true).await;
         super::safe_to_stop::check(&survey)
     };
     answer("safe to stop a node", verdict.await)
@@ -48,11 +52,14 @@ fn running(watched: &Watched) -> Result<&Arc<ClusterStatus>, String> {
     watched.status.get().ok_or_else(|| "waiting for a cluster".to_owned())
 }
 
-/// Whether the node is in the right cluster, is not stopping or rebuilding, and reaches the oracle.
+/// Whether the node is in the right cluster, is not stopping or rebuilding, and reaches the oracle. An edge node needs only its copy.
 async fn readiness(watched: &Watched) -> Result<(), String> {
     let node = &running(watched)?.node;
     if watched.is_draining.load(Ordering::Acquire) {
         return Err("draining".to_owned());
+    }
+    if let Some(edge) = node.server.kv.edge() {
+        return edge.newest_cut().map(drop).ok_or_else(|| "this edge node has no copy".to_owned());
     }
     let clashes = node.rivals.clashes();
     if let Some(clash) = clashes.iter().find(|clash| !clash.is_original) {

@@ -6,6 +6,7 @@
 //! What is expected comes from the registry and the placement rules, and only what is found from the reports. "Healthy"
 //! therefore means that the ranges cover the keyspace, and that each has its full number of voters, all caught up.
 
+use super::edges::{self, EdgeHealth, EdgeLocalities};
 use super::placement::Expectations;
 use super::protection;
 use super::services::{STALLED, ServiceHealth};
@@ -13,7 +14,7 @@ use super::survey::{Survey, SurveyedNode, SurveyedRange};
 use core_domain::NodeState;
 use core_domain::placement::Rules;
 use serde::{Deserialize, Serialize};
-use sql::{BackupStatus, FeedStatus};
+use sql::{BackupStatus, EdgeInfo, FeedStatus};
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,9 +51,12 @@ pub struct Health {
     /// The background services that have waiting work.
     #[serde(default)]
     pub services: Vec<ServiceHealth>,
+    /// On an edge node, whose health describes only itself.
+    #[serde(default)]
+    pub edge: Option<EdgeHealth>,
 }
 
-/// A risky configuration. Unlike a [`Cause`] it leaves the status alone, because scripts wait for `healthy`.
+/// A risky configuration, or an edge node that needs attention. Unlike a [`Cause`] it leaves the status alone, because scripts wait for `healthy`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Warning {
     pub kind: String,
@@ -151,6 +155,7 @@ impl Health {
             backup_age_ms: None,
             warnings: Vec::new(),
             services: Vec::new(),
+            edge: None,
         }
     }
 }
@@ -160,14 +165,16 @@ pub(super) fn judge(
     open_conflicts: Option<usize>,
     backups: &BackupStatus,
     feeds: &[FeedStatus],
+    edge_nodes: &[EdgeInfo],
     limits: &Limits,
 ) -> Health {
     let members: Vec<&SurveyedNode> = survey.members().collect();
     let mut causes: Vec<Cause> =
         members.iter().flat_map(|node| node_causes(node, limits)).collect();
     let size = survey.roster.as_ref().map_or(0, |roster| roster.size);
-    causes
-        .extend(range_causes(survey, &Expectations::new(&members, size, limits.rules.as_deref())));
+    let expected =
+        Expectations::new(&members, EdgeLocalities::of(edge_nodes), size, limits.rules.as_deref());
+    causes.extend(range_causes(survey, &expected));
     causes.extend(registry_causes(survey, limits));
     causes.extend(protection::causes(&members));
     let reports = members.iter().filter(|node| node.is_heard).flat_map(|node| &node.report);
@@ -196,8 +203,9 @@ pub(super) fn judge(
         ranges: survey.ranges.len(),
         open_conflicts,
         backup_age_ms: backups.age().map(|age| age.as_millis() as u64),
-        warnings: protection::warnings(&members),
+        warnings: [protection::warnings(&members), edges::warnings(edge_nodes)].concat(),
         services: reports.flat_map(|report| report.supplement.services.clone()).collect(),
+        edge: None,
     }
 }
 
@@ -296,7 +304,7 @@ fn state_of(node: &SurveyedNode) -> String {
     }
 }
 
-fn node_health(node: &SurveyedNode, survey: &Survey) -> NodeHealth {
+pub(super) fn node_health(node: &SurveyedNode, survey: &Survey) -> NodeHealth {
     let report = node.report.as_deref().filter(|_| node.is_heard);
     NodeHealth {
         id: node.id,
@@ -317,7 +325,7 @@ fn node_health(node: &SurveyedNode, survey: &Survey) -> NodeHealth {
     }
 }
 
-fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
+pub(super) fn node_causes(node: &SurveyedNode, limits: &Limits) -> Vec<Cause> {
     let mut causes = Vec::new();
     let mut add = |kind: &str, what: String, advice: &str| {
         causes.push(Cause {
@@ -467,7 +475,7 @@ fn range_causes(survey: &Survey, expected: &Expectations<'_>) -> Vec<Cause> {
         .collect()
 }
 
-fn counted(count: usize, one: &str, many: &str) -> String {
+pub(super) fn counted(count: usize, one: &str, many: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { many })
 }
 
@@ -514,7 +522,7 @@ mod tests {
         let rules = Some(Arc::new(Rules::new(3)));
         let limits = Limits { disk_free_min: 0.1, lag_max: Duration::from_secs(10), rules };
         let survey = Survey::new(1, nodes, roster.map(Arc::new), &[]);
-        let health = judge(&survey, Some(conflicts), &BackupStatus::default(), &[], &limits);
+        let health = judge(&survey, Some(conflicts), &BackupStatus::default(), &[], &[], &limits);
         let kinds = health.causes.iter().map(|cause| cause.kind.as_str());
         [health.status.as_str()].into_iter().chain(kinds).collect::<Vec<_>>().join(" ")
     }

@@ -7,6 +7,7 @@
 //! survey.rs   the reports of all nodes, and which nodes gave none
 //! health.rs   a survey ─▶ healthy, degraded or unavailable, and why (pure)
 //! placement.rs  whether a range meets its placement rule (pure)
+//! edges.rs    warnings about edge nodes, and the health of one
 //! protection.rs  whether the nodes encrypt, and enforce privileges
 //! services.rs  what background work waits for
 //! history/    what each node has done in the last 30 days
@@ -15,6 +16,7 @@
 //! Each node asks the others directly, over the RPC service `status`, so a node without a quorum answers too. It keeps
 //! their last reports and their history: what a dead node held and did is still known.
 
+mod edges;
 mod health;
 mod history;
 mod placement;
@@ -25,6 +27,8 @@ mod services;
 mod sources;
 mod survey;
 
+pub use edges::EdgeHealth;
+pub(crate) use edges::OwnEdge;
 pub use health::{Cause, Disk, Health, NodeHealth, Status, Warning};
 pub(crate) use history::{MINUTE_MS, Series};
 pub(crate) use report::{RangeReport, ReplicaDetail, Report};
@@ -144,6 +148,13 @@ impl ClusterStatus {
     }
 
     pub async fn health(&self) -> Health {
+        if let Some(edge) = OwnEdge::of(&self.node) {
+            let survey = self.survey(false).await;
+            let away_max = self.node.server.system_settings().borrow().duration("edge_away_max");
+            // An old copy is no lag.
+            let limits = health::Limits { lag_max: Duration::MAX, ..self.limits() };
+            return edge.judge(&survey, &limits, away_max);
+        }
         let conflicts = async { sql::console::open_conflicts(&self.node.server).await.ok() };
         let conflicts = self.open_conflicts.get(CONFLICTS_AGE_MAX, conflicts);
         // Only the details tell a range's span, and so its rule.
@@ -156,20 +167,24 @@ impl ClusterStatus {
             tokio::time::sleep(SURVEY_AGE_MAX).await;
             survey = self.survey(true).await;
         }
-        let settings = self.node.server.system_settings().borrow().clone();
-        let limits = health::Limits {
-            disk_free_min: settings.number("health_disk_free_min"),
-            lag_max: settings.duration("health_lag_max"),
-            rules: self.node.coordinator.placement().pool.rules(),
-        };
         let server = &self.node.server;
         health::judge(
             &survey,
             open_conflicts,
             &sql::backup_status(server),
             &sql::feed_statuses(server),
-            &limits,
+            &sql::edge_infos(server),
+            &self.limits(),
         )
+    }
+
+    fn limits(&self) -> health::Limits {
+        let settings = self.node.server.system_settings().borrow().clone();
+        health::Limits {
+            disk_free_min: settings.number("health_disk_free_min"),
+            lag_max: settings.duration("health_lag_max"),
+            rules: self.node.coordinator.placement().pool.rules(),
+        }
     }
 
     /// Renews the roster. A node that has just started is about to read the placement rules too.
@@ -222,7 +237,7 @@ impl ClusterStatus {
             node.report = reports.get(&node.id).cloned();
         }
         let survey = Survey::new(self.node.id(), nodes, roster, &self.dropped.lock());
-        if !survey.has_gap && !survey.has_unreported_keys {
+        if self.node.is_edge() || (!survey.has_gap && !survey.has_unreported_keys) {
             return survey;
         }
         let dropped = tokio::time::timeout(

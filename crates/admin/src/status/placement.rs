@@ -1,5 +1,6 @@
 //! Whether a range meets its placement rule.
 
+use super::edges::EdgeLocalities;
 use super::survey::{SurveyedNode, SurveyedRange};
 use core_domain::placement::{Localities, REPLICAS_DEFAULT, Rule, Rules};
 use core_domain::{Key, Locality, NodeState, Span};
@@ -11,6 +12,7 @@ pub(super) struct Expectations<'a> {
     rules: Option<&'a Rules>,
     /// The members that are not decommissioned.
     staying: BTreeMap<u64, Locality>,
+    edges: EdgeLocalities<'a>,
     /// How many nodes the cluster is meant to have.
     size: usize,
     system: Rule,
@@ -19,7 +21,12 @@ pub(super) struct Expectations<'a> {
 }
 
 impl<'a> Expectations<'a> {
-    pub fn new(members: &[&SurveyedNode], size: usize, rules: Option<&'a Rules>) -> Self {
+    pub fn new(
+        members: &[&SurveyedNode],
+        edges: EdgeLocalities<'a>,
+        size: usize,
+        rules: Option<&'a Rules>,
+    ) -> Self {
         let staying = members.iter().filter(|node| node.state != Some(NodeState::Decommissioned));
         let count = staying.clone().count();
         // The allocator does not give the system range more replicas for nodes that are gone. Each is a cause by itself.
@@ -27,6 +34,7 @@ impl<'a> Expectations<'a> {
         let default = Rule::anywhere(REPLICAS_DEFAULT);
         Self {
             rules,
+            edges,
             staying: staying
                 .map(|node| (node.id, node.locality.parse().unwrap_or_default()))
                 .collect(),
@@ -60,14 +68,17 @@ impl<'a> Expectations<'a> {
         range.leader.is_some_and(|node| self.is_outside(node, &self.rule(range).leader_localities))
     }
 
-    /// Whether its rule names localities for non-voters, and no node is there, or one that is there has no replica that answers.
+    /// Whether its rule names localities for non-voters, and no node or edge node is there, or a node there has no replica that answers.
     pub fn lacks_nonvoter(&self, range: &SurveyedRange) -> bool {
         let rule = self.rule(range);
         let named = self.staying.iter().filter(|(_, locality)| rule.wants_nonvoter(locality));
         let named: Vec<u64> = named.map(|(node, _)| *node).collect();
         let is_served =
             |node: &u64| range.report.voters.contains(node) || range.present.contains(node);
-        rule.has_nonvoters() && (named.is_empty() || !named.iter().all(is_served))
+        match named.is_empty() {
+            true => rule.has_nonvoters() && !self.edges.has_one_in(&rule.nonvoter_localities),
+            false => !named.iter().all(is_served),
+        }
     }
 
     /// Whether a node outside its rule still has a non-voter.

@@ -38,7 +38,19 @@ impl Services {
     pub fn of(node: &Node) -> Self {
         let all = services::statuses().into_iter().map(|(own, it)| (own, it.unwrap_or_default()));
         let stall_max = node.server.system_settings().borrow().duration("health_stall_max");
-        Self { node: node.id(), stall_max, all: all.collect() }
+        let mut all: Vec<(Service, Waiting)> = all.collect();
+        if let Some(edge) = node.server.kv.edge() {
+            // Work that needs the cluster can make progress only while the link is up.
+            let connected_for = edge.status().connected_for;
+            for (service, waiting) in &mut all {
+                let is_local = *service == Service::KeyRotation
+                    || matches!(waiting.blocker, Some(Blocker::FullDisk | Blocker::Panic));
+                if !is_local {
+                    waiting.stalled = waiting.stalled.min(connected_for);
+                }
+            }
+        }
+        Self { node: node.id(), stall_max, all }
     }
 
     /// Idle ones too.

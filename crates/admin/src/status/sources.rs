@@ -23,7 +23,7 @@ pub(super) fn causes(node: &Node) -> Vec<Cause> {
 
 /// The message has no numbers, so that those of all nodes are shown as one.
 fn standby_cause(node: &Node) -> Option<Cause> {
-    let standby = sql::standby_status(&node.server)?;
+    let standby = sql::standby_status(&node.server).filter(|_| !node.is_edge())?;
     let lag_max = node.server.system_settings().borrow().duration("health_stall_max");
     let (kind, message, advice) = match standby.status {
         "lost" => (
@@ -90,6 +90,10 @@ pub(super) fn roster_reader(kv: Arc<dyn KvStore>, engine: Arc<dyn Engine>) -> Ro
     Arc::new(move || {
         let (kv, engine) = (kv.clone(), engine.clone());
         Box::pin(async move {
+            // The health of an edge node expects no other node.
+            if kv.edge().is_some() {
+                return None;
+            }
             let roster = read_roster(&*kv, &*engine).await;
             roster
                 .inspect_err(|error| tracing::debug!("failed to read the registry: {error:#}"))

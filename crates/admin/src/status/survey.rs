@@ -53,7 +53,7 @@ pub(crate) struct SurveyedRange {
     pub nonvoters: Vec<u64>,
 }
 
-/// The nodes that the registry, the replicas here or gossip name. None is heard yet.
+/// The nodes that the registry, the replicas here or gossip name. None is heard yet. An edge node surveys only itself.
 pub(super) fn known_nodes(node: &Node, roster: Option<&Roster>) -> Vec<SurveyedNode> {
     let registered = |(id, address): (&u64, &String)| {
         (*id, SurveyedNode { id: *id, rpc_address: address.clone(), ..SurveyedNode::default() })
@@ -82,6 +82,9 @@ pub(super) fn known_nodes(node: &Node, roster: Option<&Roster>) -> Vec<SurveyedN
             report: None,
         };
         nodes.insert(member.id, member);
+    }
+    if node.is_edge() {
+        nodes.retain(|id, _| *id == node.id());
     }
     nodes.into_values().collect()
 }

@@ -1,6 +1,7 @@
 //! Edge nodes: a centre that can never call them, and shops that come and go.
 
 mod copy;
+mod sites;
 
 use simulator::script::{Cut, Node, Site, sleep, until};
 use std::time::Duration;
