@@ -16,7 +16,9 @@ mod service;
 
 pub(crate) use service::Decommissions;
 
+use async_trait::async_trait;
 use bytes::Bytes;
+use cluster::Handler;
 use core_domain::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +69,18 @@ impl Held {
         let (replicas, writes) = answer.split_first_chunk()?;
         let writes = u64::from_be_bytes(writes.try_into().ok()?);
         Some(Self { replicas: u64::from_be_bytes(*replicas), writes })
+    }
+}
+
+/// An edge node's answer to every order.
+pub(crate) struct EdgeRefusal;
+
+#[async_trait]
+impl Handler for EdgeRefusal {
+    async fn handle(&self, _: Bytes) -> Result<Bytes, String> {
+        Err("this is an edge node, which has no replicas. Stop its clients, wait until shanghai.edges shows no backlog, \
+             and call shanghai.remove_edge(). Give orders for other nodes to a node of the centre"
+            .to_owned())
     }
 }
 

@@ -209,7 +209,10 @@ impl Config {
             [options.rpc_ca, options.rpc_cert, options.rpc_key],
         )?;
         let rpc_addr = address("--rpc-addr", options.rpc_addr.as_deref().unwrap_or(RPC_ADDR))?;
-        let advertise_addr = security::advertised(options.advertise_addr.as_deref(), rpc_addr)?;
+        // No node dials an edge node, so a wildcard needs no other address there.
+        let unused = (options.edge && rpc_addr.ip().is_unspecified()).then_some("localhost");
+        let advertise_addr =
+            security::advertised(options.advertise_addr.as_deref().or(unused), rpc_addr)?;
         let named = [
             Some(&advertise_addr),
             options.sql_addr.as_ref(),

@@ -126,10 +126,12 @@ impl Periods {
             Mode::Graceful if helps || settings.is_set(name) => settings.duration(name),
             Mode::Graceful | Mode::Fast => Duration::ZERO,
         };
-        let has_peers = node.membership.peers().iter().any(|peer| {
-            peer.node != node.identity.node
-                && matches!(peer.state, NodeState::Live | NodeState::Suspect)
-        });
+        // The clients of an edge node have no other node at their site.
+        let has_peers = node.server.kv.edge().is_none()
+            && node.membership.peers().iter().any(|peer| {
+                peer.node != node.identity.node
+                    && matches!(peer.state, NodeState::Live | NodeState::Suspect)
+            });
         let has_clients = node.server.session_count() > 0;
         Self {
             grace: period("shutdown_grace_period", has_peers && has_clients),

@@ -91,7 +91,11 @@ impl Decommissions {
         if !is_own {
             let is_known = self.membership.address(node).is_some()
                 || registry::addresses(&*self.coordinator).await?.contains_key(&node);
-            ensure!(is_known, "the cluster has no node {}", node.0);
+            ensure!(
+                is_known,
+                "the cluster has no node {}. To remove an edge node, call shanghai.remove_edge()",
+                node.0
+            );
         }
         match request.action {
             Action::Begin if is_own && self.is_leaving()? => {}

@@ -8,6 +8,7 @@
 
 use super::{KvLayers, Startup};
 use crate::components::Components;
+use crate::decommission::{self, EdgeRefusal};
 use ::edge::{Layers, Link};
 use anyhow::{Context, Result};
 use cluster::Membership;
@@ -40,6 +41,7 @@ impl Startup {
         self.complete_membership(&server, &record).await?;
         self.obey_settings(&server);
         self.answer_for_sql(&server);
+        self.parts.transport.register(decommission::SERVICE, Arc::new(EdgeRefusal));
         sql::drain_hand_off(&server);
         server.start_jobs();
         Ok(self.into_components(kv, membership, server, &record))
