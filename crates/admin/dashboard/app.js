@@ -17,11 +17,12 @@ import { overview, STATUS_TONES } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
 import { sessions } from "./pages/sessions.js";
 import { settings } from "./pages/settings.js";
+import { sites } from "./pages/sites.js";
 import { statement } from "./pages/statement.js";
 import { statements } from "./pages/statements.js";
 import { tables } from "./pages/tables.js";
 
-const PAGES = new Map(Object.entries({ overview, node, network, ranges, tables, statements, statement, sessions, locks, conflicts, jobs, settings, events }));
+const PAGES = new Map(Object.entries({ overview, node, network, sites, ranges, tables, statements, statement, sessions, locks, conflicts, jobs, settings, events }));
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 

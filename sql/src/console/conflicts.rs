@@ -13,6 +13,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use session::Server;
 use session::server::peers::Question;
+use session::server::sites::edge_infos;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -49,6 +50,10 @@ struct PendingRow {
 #[derive(Serialize)]
 struct ConflictRow {
     id: String,
+    /// The node that took the provisional write.
+    node: u64,
+    /// That node's, if it is known.
+    locality: Option<String>,
     table: String,
     key: String,
     strategy: String,
@@ -160,9 +165,12 @@ async fn conflict_rows(
     all.retain(|conflict| conflict.is_readable(rights, catalog));
     let open_count = all.iter().filter(|conflict| conflict.is_open).count();
     all.sort_by_key(|conflict| (!conflict.is_open, Reverse(conflict.written)));
-    let mut rows = Vec::new();
+    let (localities, mut rows) = (localities(server), Vec::new());
     for conflict in all.into_iter().take(ROWS_MAX) {
+        let node = ConflictId::parse(&conflict.id)?.dot.node.0;
         rows.push(ConflictRow {
+            node,
+            locality: localities.get(&node).cloned(),
             columns: conflict_columns(server, &conflict, &*txn, catalog).await?,
             key: rights.readable_key(&conflict.key, catalog),
             id: conflict.id,
@@ -178,6 +186,13 @@ async fn conflict_rows(
         });
     }
     Ok((rows, open_count))
+}
+
+/// Of the nodes and edge nodes that have one.
+fn localities(server: &Server) -> BTreeMap<u64, String> {
+    let nodes = server.config.cluster_view.nodes().into_iter().map(|node| (node.id, node.locality));
+    let edges = edge_infos(server).into_iter().map(|edge| (edge.node, edge.locality.to_string()));
+    nodes.chain(edges).filter(|(_, locality)| !locality.is_empty()).collect()
 }
 
 async fn conflict_columns(

@@ -7,6 +7,7 @@
 //! outline.rs     the schema without values, for debug bundles
 //! viewer.rs      who is looking
 //! conflicts.rs   provisional writes and conflicts
+//! sites.rs       the edge nodes
 //! ```
 //!
 //! Nothing here needs a quorum to be read: each answer has what this node knows and what the others tell it in time, and
@@ -14,12 +15,14 @@
 
 mod conflicts;
 mod outline;
+mod sites;
 mod statements;
 mod tables;
 mod viewer;
 
 pub use conflicts::{Conflicts, conflicts, open_conflicts, resolve};
 pub use outline::{TableOutline, schema_outline};
+pub use sites::{Sites, sites};
 pub use statements::{StatementDetail, Statements, statement, statements};
 pub use tables::{TableOrder, Tables, tables};
 pub use viewer::{Credential, Viewer, log_in, viewer};

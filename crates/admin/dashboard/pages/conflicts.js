@@ -30,6 +30,10 @@ export function conflicts() {
   };
 }
 
+function origin({ node, locality }) {
+  return locality ? `node ${node} (${locality})` : `node ${node}`;
+}
+
 function openConflict(conflict) {
   const button = ([choice, [label, title]]) => {
     const onclick = () => act(`Resolved conflict ${conflict.id}.`, "conflicts/resolve", "POST", { id: conflict.id, choice });
@@ -38,7 +42,7 @@ function openConflict(conflict) {
   return h(
     "section.card.conflict",
     h("h2", conflict.table, " ", badge("open", "warn")),
-    h("p.muted", h("code", conflict.key), `, written ${format.moment(conflict.at)}, strategy ${conflict.strategy}`, conflict.reason && `: ${conflict.reason}`),
+    h("p.muted", h("code", conflict.key), `, written ${format.moment(conflict.at)} on ${origin(conflict)}, strategy ${conflict.strategy}`, conflict.reason && `: ${conflict.reason}`),
     sides(conflict),
     h(".footer", h("span.muted", "Conflict ", h("code", conflict.id)), Object.entries(CHOICES).map(button)),
   );
@@ -70,6 +74,7 @@ const PENDING = [
 ];
 const RESOLVED = [
   WRITTEN,
+  { title: "On", kind: "tight.minor", cell: origin },
   TABLE,
   KEY,
   { title: "Strategy", kind: "tight.minor", cell: (conflict) => conflict.strategy },

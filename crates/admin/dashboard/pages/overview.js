@@ -42,31 +42,45 @@ export function overview() {
   };
 }
 
-function verdictOf({ status, causes, warnings }) {
+function verdictOf({ status, causes, warnings, edge }) {
   const cause = ({ status, message, advice, ranges, kind }) => {
     const page = kind === "open_conflicts" ? "#/conflicts" : kind.startsWith("backup_") && "#/jobs";
     const link = page || (ranges.length > 0 && "#/ranges/problems");
     return h(`li.${STATUS_TONES[status]}`, h(link ? "a" : "strong", { href: link }, format.sentence(message)), h("span", advice));
   };
-  const warning = ({ message, advice }) => h("li.warn", h("strong", format.sentence(message)), h("span", advice));
+  const warning = ({ message, advice, kind }) => {
+    const link = !edge && kind.startsWith("edge_") && "#/sites";
+    return h("li.warn", h(link ? "a" : "strong", { href: link }, format.sentence(message)), h("span", advice));
+  };
   return h(
     `section.card.verdict.${STATUS_TONES[status]}`,
-    h("h1", `The cluster is ${status}`),
-    h("p", SUMMARIES[status]),
+    h("h1", `${edge ? "This edge node" : "The cluster"} is ${status}`),
+    h("p", edge ? linkOf(edge) : SUMMARIES[status]),
     causes.length > 0 && h("ul.causes", causes.map(cause)),
     warnings.length > 0 && h("ul.causes", warnings.map(warning)),
   );
+}
+
+function linkOf({ gateway, copy_age_ms }) {
+  const link = gateway === null ? "It has no gateway" : `Its gateway is node ${gateway}`;
+  return copy_age_ms === null ? `${link}.` : `${link}, and its copy is ${format.duration(copy_age_ms)} old.`;
 }
 
 function keyFigures(health, last) {
   const sum = (key) => health.nodes.reduce((total, node) => total + (node[key] ?? 0), 0);
   const throughput = last("strong") === undefined ? null : last("strong") + last("causal") + last("eventual");
   const lags = health.nodes.map((node) => node.lag_ms).filter((lag) => lag !== null);
+  const statements = figure("Statements", format.rate(throughput), `per second, ${format.count(sum("sessions"))} sessions`);
+  const latency = figure("p99 latency", format.duration(last("p99_ms")), `p50 ${format.duration(last("p50_ms"))}`);
+  if (health.edge) {
+    const copy = figure("Age of the copy", format.duration(health.edge.copy_age_ms), `${health.edge.tables_missing} missing tables`);
+    return [statements, latency, copy, figure("Backlog", format.count(sum("provisional_writes")), "provisional transactions")];
+  }
   return [
     figure("Nodes", `${health.nodes.length - health.unheard.length} of ${health.nodes.length}`, "are answering"),
     figure("Ranges", format.count(health.ranges), `${format.count(sum("leaders"))} with a leader`),
-    figure("Statements", format.rate(throughput), `per second, ${format.count(sum("sessions"))} sessions`),
-    figure("p99 latency", format.duration(last("p99_ms")), `p50 ${format.duration(last("p50_ms"))}`),
+    statements,
+    latency,
     figure("Staleness", format.duration(lags.length > 0 ? Math.max(...lags) : null), "of the slowest replica"),
     figure("Open conflicts", format.count(health.open_conflicts), `${format.count(sum("provisional_writes"))} provisional writes`),
     backupFigure(health.backup_age_ms),

@@ -11,7 +11,9 @@ use axum::{Json, Router, middleware};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sql::SqlError;
-use sql::console::{Conflicts, Sessions, StatementDetail, Statements, TableOrder, Tables, Viewer};
+use sql::console::{
+    Conflicts, Sessions, Sites, StatementDetail, Statements, TableOrder, Tables, Viewer,
+};
 use std::sync::Arc;
 
 const STATEMENTS_DEFAULT: usize = 100;
@@ -30,6 +32,7 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/prepared", get(prepared))
         .route("/tables", get(tables))
         .route("/network", get(network))
+        .route("/sites", get(sites))
         .route("/sessions/{pid}/{action}", post(interrupt))
         .route("/conflicts", get(conflicts))
         .route("/conflicts/resolve", post(resolve))
@@ -148,6 +151,10 @@ async fn network(running: Running, _: Asker) -> Json<Value> {
         json!({ "id": node.id, "locality": node.locality, "round_trips": trips })
     });
     Json(json!({ "nodes": Vec::from_iter(nodes), "unheard": survey.unheard() }))
+}
+
+async fn sites(running: Running, _: Asker) -> Json<Sites> {
+    Json(sql::console::sites(running.server()).await)
 }
 
 async fn prepared(running: Running, _: Asker) -> Json<Value> {

@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = &files![
     "pages/ranges.js",
     "pages/sessions.js",
     "pages/settings.js",
+    "pages/sites.js",
     "pages/statement.js",
     "pages/statements.js",
     "pages/tables.js",

@@ -131,6 +131,48 @@ fn an_operator_sees_and_steers_a_cluster() {
 }
 
 #[test]
+fn an_edge_node_is_listed_and_its_conflict_names_its_site() {
+    let mut centre = NodeProcess::single(binary());
+    let (server, locality) = (centre.server(), format!("kind=shop,shop={MARKUP}"));
+    let create = "CREATE TABLE price (id int PRIMARY KEY, note text) \
+                  WITH (conflict_resolution = 'manual', nonvoter_localities = 'kind=shop')\n\
+                  INSERT INTO price VALUES (1, 'first')";
+    ask(&server, create).0.unwrap();
+    let flags = ["--edge", "--locality", &locality, "--set", "health_disk_free_min=0"];
+    let mut shop = NodeProcess::new(binary(), vec![centre.rpc_port], &flags);
+    shop.start();
+    shop.wait_ready();
+    let id = shop.metric("shanghai_node_id");
+    let read = "SET consistency = 'eventual'\nSELECT 1 / count(*) FROM price\nSHOW last_guarantee";
+    let own_copy = format!(" replicas=n{id} ");
+    until("the shop has the row", &shop.server(), read, |got| got.contains(&own_copy));
+
+    centre.kill9();
+    until_status(&shop, 0, "this edge node is cut off");
+    assert_eq!(shop.http("/ready").unwrap().0, 200);
+    let write = "SET consistency = 'eventual'\nUPDATE price SET note = 'shop'";
+    ask(&shop.server(), write).0.unwrap();
+    assert!(shop.terminate(Duration::from_secs(60)).success());
+    centre.start();
+    until("the centre writes", &server, "UPDATE price SET note = 'centre'", |_| true);
+    shop.start();
+
+    let browser = Browser::start();
+    browser.open(&format!("http://127.0.0.1:{}/#/sites", centre.http_port));
+    browser.wait_for("tbody", &locality);
+    browser.wait_for("tbody .badge", "connected");
+    browser.type_into("input[type=search]", "nothing");
+    browser.wait_for("main", "No edge node matches");
+    browser.click("nav a[data-page=conflicts]");
+    browser.wait_for(".conflict", &format!("on node {id} ({locality})"));
+    browser.click("button[data-choice=ours]");
+    browser.wait_for("main", "No conflict is open");
+    assert_eq!(ask(&server, "SELECT note FROM price").0.unwrap(), "shop");
+    assert!(browser.run("return window.injected").is_null());
+    assert_eq!(browser.errors(), [""; 0]);
+}
+
+#[test]
 fn nodes_tables_and_the_network_are_shown_and_the_history_survives_a_restart() {
     let mut nodes = NodeProcess::cluster(binary(), 3, &[]);
     nodes.iter_mut().for_each(NodeProcess::wait_ready);
