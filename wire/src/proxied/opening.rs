@@ -22,8 +22,12 @@ use std::sync::Arc;
 
 impl Door {
     /// # Errors
-    /// 55000 during an upgrade.
+    /// 55000 during an upgrade, 0A000 on an edge node.
     pub(crate) fn require_proxy_support(&self) -> Result<(), SqlError> {
+        self.sql.require_centre("a connection through the proxy").map_err(|mut error| {
+            error.severity = sql::Severity::Fatal;
+            error
+        })?;
         let refuse = |not_yet: core_domain::version::NotYet| {
             SqlError::fatal(sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE, not_yet.to_string())
         };

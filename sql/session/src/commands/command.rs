@@ -4,6 +4,7 @@ use super::alter_system;
 use crate::facts::{CatalogScope, Facts, set_config};
 use crate::planning;
 use crate::prepared::{Prepared, Statement, VersionedPlan};
+use crate::server::centre_only;
 use crate::session_core::SessionCore;
 use crate::session_core::identity::Authority;
 use crate::state::Session;
@@ -287,7 +288,9 @@ async fn run_text(
         return Err(SqlError::internal("EXECUTE has no statement"));
     };
     let whole = session.plan_cached(&statement, &prepared.param_types).await?;
-    session.run(&whole.plan(), &whole, params).await
+    let plan = whole.plan();
+    centre_only::check_statement(&session.server, &plan.planned)?;
+    session.run(&plan, &whole, params).await
 }
 
 /// The values of the arguments of EXECUTE, cast to the types of the parameters.

@@ -72,6 +72,7 @@ impl Server {
         let actor = core.effective().identity.actor;
         login::authorize(&params, actor, &database, &catalog)?;
         if params.is_for_replication {
+            self.require_centre("a replication connection").map_err(fatal)?;
             let rights = actor.rights(database.oid, &catalog);
             identity::require_replication(&rights, &catalog, "start WAL sender").map_err(fatal)?;
         }

@@ -16,6 +16,7 @@ impl AdvisoryLocking for Facts {
         until_commit: bool,
         attempt: bool,
     ) -> expr::Result<bool> {
+        self.server.require_centre("taking an advisory lock")?;
         let wanted = Wanted { key, shared };
         let wait = match attempt {
             true => WaitPolicy::SkipLocked,

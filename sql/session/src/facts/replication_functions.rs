@@ -2,6 +2,7 @@
 //! caller's transaction.
 
 use super::{Facts, edge_functions, standby_functions};
+use crate::server::centre_only;
 use crate::server::services::SlotRead;
 use crate::session_core::identity::require_replication;
 use catalog::publishing;
@@ -21,6 +22,7 @@ impl Facts {
     pub(crate) fn call_replication(&self, call: ReplicationCall<'_>) -> SqlResult<Vec<Row>> {
         use ReplicationCall as C;
         let (server, core, catalog) = (&self.server, &self.core, &self.scope.catalog);
+        centre_only::check_call(server, &call)?;
         if matches!(
             call,
             C::CreateSlot { .. } | C::DropSlot(_) | C::AdvanceSlot(..) | C::Changes { .. }

@@ -21,6 +21,7 @@ impl Server {
         txn: &dyn KvLocks,
         wait: WaitPolicy,
     ) -> SqlResult<Arc<Catalog>> {
+        self.require_centre("changing the schema")?;
         match txn.claim(&[persistence::version_key()], LockMode::Exclusive, wait).await?.first() {
             Some(LockedValue::Locked { value: Some(value), .. }) => {
                 self.locked_catalog(persistence::decode_version(value)?).await

@@ -8,6 +8,7 @@
 //! catalog_cache.rs      the newest catalog that this process knows
 //! catalog_commit.rs     commits a change of the catalog
 //! catalog_copy.rs       the catalog for a node that starts while it is cut off
+//! centre_only.rs        what an edge node refuses
 //! change_times.rs       when each catalog object last changed
 //! changes.rs            the progress of schema changes, and disk space for them
 //! cluster_settings.rs   what ALTER SYSTEM stores
@@ -51,6 +52,7 @@ pub mod caller;
 pub mod catalog_cache;
 pub mod catalog_commit;
 pub(crate) mod catalog_copy;
+pub(crate) mod centre_only;
 mod change_times;
 mod changes;
 pub mod cluster_settings;

@@ -39,7 +39,7 @@ use crate::ddl::schema_locks::{self, Source};
 use crate::ddl::{change_job, event_triggers, explain, schema};
 use crate::planning::{self, describe};
 use crate::prepared::{Prepared, VersionedPlan};
-use crate::server::Server;
+use crate::server::{Server, centre_only};
 use crate::session_core::Active;
 use crate::session_core::limits::timed_out;
 use crate::session_core::sequences::SequenceOrder;
@@ -172,6 +172,7 @@ impl Session {
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
+        centre_only::check_statement(&self.server, &plan.planned)?;
         if let Some(error) = &plan.planned.failure {
             return Err(error.clone());
         }

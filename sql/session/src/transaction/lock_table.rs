@@ -203,6 +203,7 @@ pub(crate) async fn hold_read_mostly(
     if session.txn.replication == Some(ReplicationMode::Provisional) {
         return Ok(());
     }
+    session.server.require_centre("writing to a read_mostly table")?;
     let limits = session.limits();
     for table in &plan.exclusive_tables {
         let guards = session.txn.guards(&session.server, txn.id().0);

@@ -36,6 +36,7 @@ pub(super) async fn describe_prepared(
     session: &mut Session,
     name: &str,
 ) -> SqlResult<PreparedTransaction> {
+    session.server.require_centre("PREPARE TRANSACTION")?;
     if let Some(what) = unpreparable(session) {
         return Err(SqlError::new(
             sqlstate::FEATURE_NOT_SUPPORTED,
