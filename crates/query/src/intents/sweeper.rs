@@ -110,7 +110,9 @@ impl Round<'_> {
         }
         // A node answers for a commit with an unknown outcome for as long as it runs.
         let is_expired = Timestamp(txn.0) < self.resolver.sender.evaluator().marks().records;
-        let is_orphan = is_expired || self.resolver.is_orphan(txn).await;
+        // No node can ask an edge node, so only heartbeats show that its transaction lives.
+        let is_heard = self.resolver.sender.evaluator().hears_from(txn);
+        let is_orphan = is_expired || (!is_heard && self.resolver.is_orphan(txn).await);
         let rounds =
             if is_orphan { self.last.orphan_rounds.get(&txn).unwrap_or(&0) + 1 } else { 0 };
         self.found.orphan_rounds.insert(txn, rounds);

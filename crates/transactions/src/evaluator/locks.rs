@@ -34,6 +34,11 @@ impl Evaluator {
         self.node.locks.lock().give_way(victim);
     }
 
+    /// Whether a request or a heartbeat of `txn` has arrived here within [`TXN_EXPIRY`].
+    pub fn hears_from(&self, txn: TxnId) -> bool {
+        self.node.locks.lock().is_alive(txn, self.node.clock.monotonic())
+    }
+
     /// Transactions that block others here, and whose heartbeats are overdue.
     pub fn quiet_holders(&self) -> Vec<TxnId> {
         if FailPoint::HoldersPresumedDead.is_hit() {
