@@ -131,7 +131,7 @@ pub(super) async fn prepare_commit(session: &mut Session) -> SqlResult<Option<Ar
         out_of_line(|| settle::settle(session)).await?;
     }
     if session.txn.has_locked_tables {
-        out_of_line(|| lock_table::confirm_table_locks(&session.txn, &session.server)).await?;
+        out_of_line(|| lock_table::confirm_table_locks(&session.txn)).await?;
     }
     if session.core.advisory.is_in_use() {
         out_of_line(|| session.core.advisory.prove()).await?;

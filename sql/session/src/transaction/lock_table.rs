@@ -7,7 +7,6 @@
 use super::{begin, commit_check, settle};
 use crate::planning;
 use crate::prepared::{Prepared, VersionedPlan};
-use crate::server::Server;
 use crate::state::Session;
 use crate::state::transaction::{Block, Transaction};
 use catalog::table::ROWS_INDEX;
@@ -254,9 +253,10 @@ async fn rely_on_weak_lock(
 ///
 /// # Errors
 /// 40001 if another node has not upheld a strong lock.
-pub(super) async fn confirm_table_locks(txn: &Transaction, server: &Server) -> SqlResult<()> {
+pub(super) async fn confirm_table_locks(txn: &Transaction) -> SqlResult<()> {
     let (Some(guards), Some(kv)) = (&txn.guards, &txn.kv) else { return Ok(()) };
-    if !guards.has_explicit() || !server.locks.has_peers() {
+    // A node without peers checks too, because edge nodes may have written.
+    if !guards.has_explicit() {
         return Ok(());
     }
     guards.protected_rows().for_each(|rows| kv.require_unchanged(rows.clone()));
