@@ -7,8 +7,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-/// Of a process id, what counts the sessions of a node; above it is the node.
+/// Above these bits of a process id are the low bits of the node's id.
 const PID_BITS: u32 = 22;
+/// The lowest bits count the sessions of a node. The next four have more of the node's id, because edge nodes use up ids quickly.
+const COUNTER_BITS: u32 = 18;
 const NODES_TOLD_APART: u64 = 1 << (31 - PID_BITS);
 
 pub(crate) struct SessionRegistry {
@@ -53,10 +55,11 @@ impl SessionRegistry {
     /// stranger with it.
     pub fn new_pid(&self) -> i32 {
         let node = (self.node.0 % NODES_TOLD_APART) as i32;
+        let high = (self.node.0 / NODES_TOLD_APART % (1 << (PID_BITS - COUNTER_BITS))) as i32;
         let sessions = self.by_pid.lock();
         loop {
-            let number = self.next_pid.fetch_add(1, Ordering::Relaxed) & ((1 << PID_BITS) - 1);
-            let pid = (node << PID_BITS) | number;
+            let number = self.next_pid.fetch_add(1, Ordering::Relaxed) & ((1 << COUNTER_BITS) - 1);
+            let pid = (node << PID_BITS) | (high << COUNTER_BITS) | number;
             if pid != 0 && !sessions.contains_key(&pid) {
                 return pid;
             }
@@ -67,4 +70,18 @@ impl SessionRegistry {
 /// Whether a session with this process id can be one of that node's.
 pub(super) fn may_be_on(pid: i32, node: u64) -> bool {
     u64::try_from(pid >> PID_BITS) == Ok(node % NODES_TOLD_APART)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thousands_of_nodes_have_process_ids_of_their_own() {
+        let mut seen = std::collections::HashSet::new();
+        for node in 1..=8192 {
+            let pid = SessionRegistry::new(NodeId(node)).new_pid();
+            assert!(pid > 0 && may_be_on(pid, node) && seen.insert(pid), "{pid} of node {node}");
+        }
+    }
 }
