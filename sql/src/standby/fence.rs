@@ -25,6 +25,7 @@ use sql_error::SqlResult;
 pub(super) async fn fence(server: &Server, successor: &str) -> SqlResult<Timestamp> {
     // So that the usual refusals interrupt no writer.
     if matches!(State::read(server).await?, State::Primary(_)) {
+        expect_no_edges(server).await?;
         expect_no_unfinished_work(server).await?;
     }
     let txn = records::begin(&*server.kv).await?;
@@ -76,11 +77,20 @@ pub(super) async fn expect_no_unfinished_work(server: &Server) -> SqlResult<()> 
     Ok(())
 }
 
+/// An edge node may have provisional writes that no other node knows of, and does not follow the switch.
+async fn expect_no_edges(server: &Server) -> SqlResult<()> {
+    let Some(node) = server.edge_ids().await?.first().copied() else { return Ok(()) };
+    Err(refusal(format!(
+        "the old primary has edge node {node}: let it deliver its writes, and call shanghai.remove_edge"
+    )))
+}
+
 async fn expect_no_provisional_writes(
     server: &Server,
     pending: usize,
     unheard: &[u64],
 ) -> SqlResult<()> {
+    expect_no_edges(server).await?;
     if pending > 0 {
         return Err(refusal(
             "the old primary has provisional writes that are not merged: pause their writers",
