@@ -6,12 +6,20 @@ use crate::{
     Catalog, Oid, Privileges, Result, Rights, RowKey, Securable, SequenceDescriptor,
     TableDescriptor,
 };
+use core_domain::edge::Cut;
+use core_domain::{Key, Span};
 use datum::SqlType;
 use sql_error::SqlError;
 use std::collections::BTreeMap;
 
 /// The table option that sets the number of values for each node. Reserves leave gaps and limit `setval`, so a table must ask for them.
+/// Only an edge node keeps reserves without it.
 pub const OPTION: &str = "sequence_reserve";
+
+/// Without the option, an edge node keeps so many values, or one of so many parts of those that are left if that is less. A thousand
+/// such nodes then hold an eighth of an `integer` sequence at most.
+const EDGE_VALUES: u64 = 50_000_000;
+const EDGE_PARTS: u64 = 8192;
 
 /// By sequence.
 pub type Wanted = BTreeMap<Oid, Demand>;
@@ -21,18 +29,24 @@ pub type Wanted = BTreeMap<Oid, Demand>;
 pub struct Demand {
     /// The largest size that one of them asks for.
     pub asked: u64,
+    /// One of them lacks the option, and gets an edge node's default size.
+    pub wants_default: bool,
     /// The largest value that fits all their integer columns, which may be narrower than the sequence.
     pub value_max: i64,
 }
 
 impl Default for Demand {
     fn default() -> Self {
-        Self { asked: 0, value_max: i64::MAX }
+        Self { asked: 0, wants_default: false, value_max: i64::MAX }
     }
 }
 
-/// The sequences in the defaults and identities of the tables that ask for reserves, and of their partitions.
-pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
+/// The sequences in the defaults and identities of the tables that ask for reserves, and of their partitions. On an edge node,
+/// which passes its `copy`, those are the tables that it has, unless their option is 0.
+pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool, copy: Option<&Cut>) -> Wanted {
+    let is_here = |table: &TableDescriptor| {
+        copy.is_none_or(|cut| cut.has_some_of(&Span::prefix(Key::table_prefix(table.id))))
+    };
     // Otherwise any role could use up the sequence of another, or shrink its reserves, by naming it in a default.
     let may_use = |table: &TableDescriptor, sequence: Oid| {
         let (needed, object) =
@@ -42,20 +56,24 @@ pub fn wanted(catalog: &Catalog, are_privileges_enforced: bool) -> Wanted {
     };
     let mut wanted = Wanted::new();
     for root in catalog.tables().filter(|table| has_strategy(table)) {
-        let Some(asked) = asked_size(root).filter(|size| *size > 0) else { continue };
+        let asked = asked_size(root);
+        if asked.map_or(copy.is_none(), |size| size == 0) {
+            continue;
+        }
         let tree = catalog.partition_tree(root.oid);
         // A dump adds the primary key after its `setval`, so a load meets no reserves.
         let has_key = tree.iter().any(|table| table.row_key() != RowKey::Hidden);
         if !has_key || catalog.ancestors(root.oid).any(|up| has_strategy(up)) {
             continue;
         }
-        for table in tree {
+        for table in tree.into_iter().filter(|table| is_here(table)) {
             for column in &table.columns {
                 let identity = column.identity.map(|identity| identity.sequence);
                 let defaults = column.default_sequences.iter().copied();
                 for sequence in defaults.filter(|oid| may_use(table, *oid)).chain(identity) {
                     let demand = wanted.entry(sequence).or_default();
-                    demand.asked = asked.max(demand.asked);
+                    demand.asked = asked.unwrap_or(0).max(demand.asked);
+                    demand.wants_default |= asked.is_none();
                 }
             }
         }
@@ -86,7 +104,8 @@ pub fn size(
     let from = if sequence.cycle { start } else { state.last_value };
     let left = (i128::from(end) - i128::from(from)) / i128::from(sequence.increment);
     let left = u64::try_from(left).unwrap_or(0);
-    demand.asked.min(left / (2 * nodes.max(1)))
+    let default = if demand.wants_default { EDGE_VALUES.min(left / EDGE_PARTS) } else { 0 };
+    demand.asked.max(default).min(left / (2 * nodes.max(1)))
 }
 
 /// # Errors

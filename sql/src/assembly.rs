@@ -42,6 +42,7 @@ pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
     services.job_tasks.push(slot_upkeep);
     services.job_tasks.push(session::server::sites::upkeep);
     services.job_tasks.push(session::server::sequence_reserves::upkeep);
+    services.edge_tasks.push(session::server::sequence_reserves::upkeep_on_edge);
     services.job_tasks.push(standby_watch);
     Server::new(kv, config, &optimizer::CostBased, services)
 }

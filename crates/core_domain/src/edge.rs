@@ -36,6 +36,11 @@ pub trait Edge: Send + Sync {
     /// For health, metrics and views.
     fn status(&self) -> EdgeStatus;
 
+    /// Whether the last call to a gateway has succeeded.
+    fn is_connected(&self) -> bool {
+        matches!(self.link(), LinkState::Connected(_))
+    }
+
     /// The timestamp of the newest cut, or zero.
     fn position(&self) -> Timestamp {
         self.newest_cut().map_or(Timestamp::ZERO, |cut| cut.at)

@@ -38,6 +38,9 @@ impl Startup {
         self.adopt_cluster(&record)?;
         let events = self.start_event_bus(&membership);
         let server = self.start_sql(&kv, &membership, &record, events);
+        if self.password.take().is_some() {
+            tracing::info!("an edge node ignores the initial password: the centre has the roles");
+        }
         self.complete_membership(&server, &record).await?;
         self.obey_settings(&server);
         self.answer_for_sql(&server);

@@ -14,6 +14,8 @@
 //!
 //! A reset voids a reserve, and the next round of [`Sequences::keep_reserves`] replaces it. A node that is cut off goes on with
 //! the old one, whose values the sequence skips ([`resets`]).
+//!
+//! An edge node claims from its reserve first, and fetches a block only when that is used up.
 
 use super::resets::{self, Record, Resets};
 use super::{BLOCK, Origin, Sequences, Taken, lock_briefly};
@@ -42,7 +44,7 @@ const CLAIM_MAX: u64 = 4096;
 /// What one round of [`Sequences::keep_reserves`] works from.
 pub struct Round<'a> {
     pub node: NodeId,
-    /// The members of the cluster.
+    /// How many nodes share the values that are left.
     pub nodes: u64,
     /// A leader has confirmed it during this round.
     pub catalog: &'a Catalog,
@@ -94,6 +96,20 @@ impl Sequences {
         !state.stored.reserves.is_empty() || self.reserves.is_cut_off()
     }
 
+    /// Whether a round would check, fill or report something even if the schema epoch had not moved.
+    pub fn needs_round(&self, wanted: &Wanted) -> bool {
+        let state = self.reserves.state.lock();
+        let is_filled = |(oid, demand): (&Oid, &Demand)| {
+            state.stored.reserves.get(oid).is_some_and(|own| own.is_filled(*demand))
+        };
+        state.stored.has_claims || !state.suspended.is_empty() || !wanted.iter().all(is_filled)
+    }
+
+    /// Whether this is an edge node with a reserve of `sequence`. Its rounds check for resets, so that statements need not.
+    pub fn prefers_reserve(&self, sequence: &SequenceDescriptor) -> bool {
+        self.kv.edge().is_some() && self.reserves.state.lock().usable(sequence).is_some()
+    }
+
     pub fn reserve_infos(&self, catalog: &Catalog) -> Vec<ReserveInfo> {
         let state = self.reserves.state.lock();
         let infos = state.stored.reserves.iter().filter_map(|(&sequence, reserve)| {
@@ -135,7 +151,7 @@ impl Sequences {
     ) -> SqlResult<Option<Taken>> {
         let remaining = self.reserves.state.lock().usable(sequence).map(Reserve::remaining);
         let Some(remaining) = remaining else { return self.next_from_leader(sequence).await };
-        if remaining > 0 && !self.reserves.is_cut_off() {
+        if remaining > 0 && !self.reserves.is_cut_off() && self.kv.edge().is_none() {
             match tokio::time::timeout(FETCH_WAIT_MAX, self.next_from_leader(sequence)).await {
                 Ok(fetched) if !fetched.as_ref().is_err_and(is_unavailable) => return fetched,
                 _ => self.reserves.is_cut_off.store(true, Ordering::Relaxed),
@@ -244,9 +260,7 @@ impl Sequences {
     ) -> SqlResult<()> {
         let (oid, asked) = (sequence.oid, demand.asked);
         let held = match self.reserves.state.lock().stored.reserves.get(&oid) {
-            Some(own) if own.asked == asked && own.remaining() >= own.size.div_ceil(2) => {
-                return Ok(());
-            }
+            Some(own) if own.is_filled(demand) => return Ok(()),
             own => own.map_or(0, Reserve::remaining),
         };
         let txn = records::begin(&*self.kv).await?;
@@ -366,6 +380,10 @@ impl Reserve {
         self.runs.iter().map(|run| run.count).sum()
     }
 
+    fn is_filled(&self, demand: Demand) -> bool {
+        self.asked == demand.asked && self.remaining() >= self.size.div_ceil(2)
+    }
+
     /// Whether the system range still counts these values as given. A recovery or a restore may have forgotten them.
     fn fits(&self, sequence: &SequenceDescriptor, current: Record) -> bool {
         let is_counted = |last: i64| {
@@ -428,6 +446,19 @@ mod tests {
         assert_eq!(size(&small, 1_000_000, 3), 5461);
         assert_eq!(size(&sequence(-1, i64::MIN, i64::MAX), 10_000_000, 3), 10_000_000);
         assert_eq!(size(&sequence(10_000, 1, 32_767), 500, 3), 0);
+    }
+
+    #[test]
+    fn a_thousand_edge_nodes_and_their_refills_leave_most_of_an_integer_sequence() {
+        let demand = Demand { wants_default: true, ..Demand::default() };
+        let size = |own: &SequenceDescriptor, last_value| {
+            let state = SequenceState { last_value, is_called: true };
+            sequence_reserves::size(own, state, demand, 1000).cast_signed()
+        };
+        assert_eq!(size(&sequence(1, 1, i64::MAX), 1), 50_000_000);
+        let own = sequence(1, 1, i64::from(i32::MAX));
+        let taken = (0..5000).fold(1, |taken, _| taken + size(&own, taken));
+        assert!(taken < own.max / 2 && size(&own, taken) > 100_000, "{taken}");
     }
 
     #[test]

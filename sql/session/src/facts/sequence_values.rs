@@ -75,6 +75,10 @@ impl Facts {
 
     fn take_from_block(&self, sequence: &Arc<SequenceDescriptor>) -> SqlResult<Option<Taken>> {
         let is_provisional = self.core.sequence_use.lock().is_provisional;
+        // Many programs select a key before they insert its row, and on an edge node that must work without the link.
+        let is_provisional = is_provisional
+            || self.server.sequences.prefers_reserve(sequence)
+                && self.txn.statement().guarantee.served == ConsistencyLevel::Eventual;
         let is_proved_at_commit = self.core.statement_writes.load(Ordering::Acquire)
             && self.txn.options().isolation.keeps_snapshot();
         if !is_provisional && !is_proved_at_commit && sequence.storage.is_none() {

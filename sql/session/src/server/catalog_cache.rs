@@ -284,7 +284,7 @@ impl CatalogCache {
     }
 
     /// Takes the catalog of the newest cut. It asks no other node, unless this one has no copy yet.
-    async fn follow_copy(&self, edge: &dyn Edge) -> SqlResult<Arc<Catalog>> {
+    pub(super) async fn follow_copy(&self, edge: &dyn Edge) -> SqlResult<Arc<Catalog>> {
         if self.peek().is_none() {
             reach(edge, Timestamp::ZERO).await?;
         }

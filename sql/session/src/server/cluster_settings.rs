@@ -1,7 +1,7 @@
 //! ALTER SYSTEM: one record in the system range, which every node follows.
 //!
 //! The node that changes it publishes an event, and the others then read it again. Events can be lost, so each node also
-//! reads it every [`RECHECK_INTERVAL`].
+//! reads it every [`RECHECK_INTERVAL`]. An edge node gets no events, and reads it only while it is connected.
 
 use core_domain::services::Tracker;
 use core_domain::{
@@ -169,9 +169,9 @@ impl SettingsService {
     }
 
     /// The settings for a login. Privileges may have been enforced while this node was down, so its first clients wait a moment
-    /// for the cluster's record.
+    /// for the cluster's record. Those of an edge node never wait for its link.
     pub async fn for_login(&self) -> Arc<SystemSettings> {
-        if !self.has_read.load(Ordering::Acquire) {
+        if !self.has_read.load(Ordering::Acquire) && self.kv.edge().is_none() {
             // A node that is cut off goes by its copy.
             let _ = tokio::time::timeout(LOGIN_WAIT, Box::pin(self.reload())).await;
         }
@@ -180,7 +180,13 @@ impl SettingsService {
 
     /// Keeps this node's settings up to date, for as long as it is polled.
     pub async fn follow(self: Arc<Self>, tracker: Tracker) {
+        let edge = self.kv.edge();
         loop {
+            if edge.is_some_and(|edge| !edge.is_connected()) {
+                tracker.finish();
+                tokio::time::sleep(RETRY_PAUSE).await;
+                continue;
+            }
             let pause = match tracker.attempt(self.reload()).await {
                 Ok(()) => RECHECK_INTERVAL,
                 Err(error) => {
@@ -191,8 +197,12 @@ impl SettingsService {
                     RETRY_PAUSE
                 }
             };
-            // Either way it is time to look.
-            let _ = tokio::time::timeout(pause, self.changed.notified()).await;
+            if edge.is_some() {
+                tokio::time::sleep(RECHECK_INTERVAL).await;
+            } else {
+                // Either way it is time to look.
+                let _ = tokio::time::timeout(pause, self.changed.notified()).await;
+            }
         }
     }
 

@@ -10,10 +10,14 @@ use sql_error::SqlResult;
 use std::sync::Arc;
 
 impl Server {
-    /// From now on this node runs jobs, scheduled backups and the upkeep of slots, until it shuts down.
+    /// From now on this node runs jobs, scheduled backups and the upkeep of slots, until it shuts down. An edge node runs none of them.
     pub fn start_jobs(self: &Arc<Self>) {
         if self.jobs.start() {
-            for task in &self.services.job_tasks {
+            let tasks = match self.kv.edge() {
+                Some(_) => &self.services.edge_tasks,
+                None => &self.services.job_tasks,
+            };
+            for task in tasks {
                 self.background_tasks.lock().spawn(task(self));
             }
         }

@@ -385,13 +385,6 @@ impl Server {
                 vectorized::Engine::of(&shared).columns.clone(),
                 settings.subscribe(),
             ));
-            tasks.spawn(Service::ColumnCache.task(|tracker| {
-                column_upkeep::refresh(
-                    vectorized::Engine::of(&shared).columns.clone(),
-                    kv.clone(),
-                    tracker,
-                )
-            }));
             tasks.spawn(Service::ClusterMetadata.task(|tracker| settings.clone().follow(tracker)));
         }
         let readers = Readers::new(kv.clone(), config.node);
@@ -447,10 +440,10 @@ impl Server {
         });
         server.kv.guard_writes(server.read_only.clone());
         server.follow_events();
-        server.locks.start();
-        server.find_lock_holders();
-        server.maintain_vector_indexes();
-        server.correct_function_results();
+        server.size_vector_cache();
+        if server.kv.edge().is_none() {
+            start_centre_work(&server);
+        }
         server.kv.decode_pushdowns_with(executor::stored_filter::StoredFilter::decode);
         let told = Arc::downgrade(&server);
         server.kv.watch_waits(Arc::new(move || match told.upgrade() {
@@ -625,6 +618,22 @@ impl Server {
         }
         None
     }
+}
+
+/// The background work that an edge node leaves out. Such a node follows only the settings, the statistics and its reserves of
+/// sequence values, because a thousand of them may share one centre.
+fn start_centre_work(server: &Arc<Server>) {
+    if tokio::runtime::Handle::try_current().is_ok() {
+        let columns = vectorized::Engine::of(&server.shared).columns.clone();
+        server.background_tasks.lock().spawn(
+            Service::ColumnCache
+                .task(|tracker| column_upkeep::refresh(columns, server.kv.clone(), tracker)),
+        );
+    }
+    server.locks.start();
+    server.find_lock_holders();
+    server.maintain_vector_indexes();
+    server.correct_function_results();
 }
 
 /// Whether a row is stored under `key`, not an index entry.

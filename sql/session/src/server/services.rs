@@ -31,6 +31,8 @@ pub struct Services {
     pub hand_off: Registered<dyn HandOffService>,
     /// The background tasks that [`Server::start_jobs`] spawns, in this order.
     pub job_tasks: Vec<fn(&Arc<Server>) -> BoxFuture<'static, ()>>,
+    /// What it spawns instead on an edge node. Each must rest while the link is down.
+    pub edge_tasks: Vec<fn(&Arc<Server>) -> BoxFuture<'static, ()>>,
 }
 
 /// The place of one service. It is empty only in this crate's unit tests.

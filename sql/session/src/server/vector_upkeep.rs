@@ -27,12 +27,17 @@ impl Server {
         if tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        let (cache, mut settings) = (self.shared.vector_cache.clone(), self.settings.subscribe());
-        let mut tasks = self.background_tasks.lock();
-        tasks.spawn(Service::VectorIndexes.task(|tracker| {
+        self.background_tasks.lock().spawn(Service::VectorIndexes.task(|tracker| {
             follow(Arc::downgrade(self), self.shared.vector_backlog.clone(), tracker)
         }));
-        tasks.spawn(async move {
+    }
+
+    pub(super) fn size_vector_cache(&self) {
+        if tokio::runtime::Handle::try_current().is_err() {
+            return;
+        }
+        let (cache, mut settings) = (self.shared.vector_cache.clone(), self.settings.subscribe());
+        self.background_tasks.lock().spawn(async move {
             settings.mark_changed();
             while settings.changed().await.is_ok() {
                 cache.resize(settings.borrow_and_update().number::<u64>("vector_memory") << 10);

@@ -55,6 +55,10 @@ impl StatisticsService {
             }
         }));
         tasks.spawn(Service::Statistics.task(|tracker| self.clone().follow_store(tracker)));
+        // The centre analyzes the tables of an edge node.
+        if self.kv.edge().is_some() {
+            return tasks;
+        }
         for priority in [Priority::Urgent, Priority::Routine] {
             tasks
                 .spawn(Service::Statistics.task(|tracker| {

@@ -2,11 +2,13 @@
 //!
 //! A node that stores statistics publishes an event, and every node then reloads what is newer than its
 //! cache. Events can be lost, so a node that runs statements also reloads every [`RECHECK_INTERVAL`].
+//! An edge node loads them from its copy, and sends no request for that.
 
 use super::StatisticsService;
 use catalog::Catalog;
 use catalog::statistics::{Analysis, stored};
 use catalog::temporary::is_temporary_storage;
+use core_domain::edge::Edge;
 use core_domain::services::Tracker;
 use core_domain::{
     ConsistencyLevel, DomainEvent, KvReads, LockMode, LockedValue, ReadAt, ReadWish, ScanOptions,
@@ -99,6 +101,9 @@ impl StatisticsService {
     }
 
     async fn reload(&self) -> SqlResult<()> {
+        if let Some(edge) = self.kv.edge() {
+            return self.load_from_copy(edge).await;
+        }
         let loaded = self.load(ConsistencyLevel::Strong).await;
         if loaded.is_ok() {
             self.is_loaded.send_replace(true);
@@ -107,6 +112,18 @@ impl StatisticsService {
             self.load(ConsistencyLevel::Eventual).await?;
         }
         loaded
+    }
+
+    async fn load_from_copy(&self, edge: &dyn Edge) -> SqlResult<()> {
+        if edge.newest_cut().is_none() {
+            return Ok(());
+        }
+        self.load(ConsistencyLevel::Eventual).await?;
+        let catalog = self.catalog.follow_copy(edge).await?;
+        for table in self.orphans(&catalog) {
+            self.cache.remove(table);
+        }
+        Ok(())
     }
 
     async fn load(&self, level: ConsistencyLevel) -> SqlResult<()> {
@@ -147,7 +164,7 @@ impl StatisticsService {
     }
 
     async fn delete_orphans(&self) -> SqlResult<()> {
-        if self.cache.analyzed_tables().is_empty() {
+        if self.kv.edge().is_some() || self.cache.analyzed_tables().is_empty() {
             return Ok(());
         }
         let Some(known) = self.catalog.known() else { return Ok(()) };
