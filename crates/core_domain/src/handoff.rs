@@ -121,6 +121,9 @@ pub trait HandOff: Send + Sync {
     /// The hints that are known here and not in their tables yet. It reads no disk.
     fn waiting(&self) -> DotSet;
 
+    /// Whether a snapshot at `at` has the writes of `dot`, a hint that this node has appended.
+    fn is_merged_at(&self, dot: Dot, at: Timestamp) -> bool;
+
     /// The first page of those, apart from `skipped`. It may block on the disk, briefly.
     ///
     /// # Errors

@@ -442,6 +442,10 @@ impl HandOff for HandOffLog {
         self.store.read(&self.waiting().without(skipped), |_| true)
     }
 
+    fn is_merged_at(&self, dot: Dot, at: Timestamp) -> bool {
+        !self.lacked_at(at).contains(dot)
+    }
+
     fn latest(&self) -> Vec<Dot> {
         self.store.state.lock().unsettled().last_of_each()
     }

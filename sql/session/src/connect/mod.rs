@@ -19,6 +19,10 @@ use settings::registry::{at, position};
 use settings::{Settings, UNPRIVILEGED};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a connected edge node looks for a database that its copy lacks.
+const EDGE_PATIENCE: Duration = Duration::from_millis(500);
 
 /// What an internal session starts with, whatever its role and its database were given.
 const INTERNAL_SETTINGS: [(&str, &str); 5] = [
@@ -192,7 +196,10 @@ impl Server {
     ) -> SqlResult<(Arc<Catalog>, Arc<DatabaseDescriptor>)> {
         let mut catalog = self.catalog.for_login().await?;
         if catalog.database_named(name).is_none() {
-            catalog = self.catalog.refresh().await?;
+            catalog = match self.kv.edge() {
+                Some(_) => self.catalog.refresh_or_recall(EDGE_PATIENCE).await.unwrap_or(catalog),
+                None => self.catalog.refresh().await?,
+            };
         }
         let database = catalog.database_named(name).cloned().ok_or_else(|| {
             SqlError::fatal(

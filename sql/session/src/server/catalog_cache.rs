@@ -22,7 +22,7 @@ use super::change_times::ChangeTimes;
 use super::read_only::ReadOnlyGate;
 use catalog::FunctionResults;
 use catalog::{Catalog, Oid, bootstrap, persistence};
-use core_domain::edge::{Edge, LinkState};
+use core_domain::edge::Edge;
 use core_domain::history::{Export, Versions};
 use core_domain::{
     ClusterVersion, ConsistencyLevel, Feature, KvError, KvLocks, KvReads, KvStore, LockMode,
@@ -154,15 +154,12 @@ impl CatalogCache {
     }
 
     /// The newest catalog if a leader answers at once, else the one known here: a role that was
-    /// changed on another node must not get in once more.
+    /// changed on another node must not get in once more. An edge node goes by its copy, and never waits for its link.
     pub async fn for_login(self: &Arc<Self>) -> SqlResult<Arc<Catalog>> {
-        let mut known = self.current().await?;
         if let Some(edge) = self.kv.edge() {
-            known = self.follow_copy(edge).await?;
-            if edge.link() == LinkState::CutOff {
-                return Ok(known);
-            }
+            return self.follow_copy(edge).await;
         }
+        let known = self.current().await?;
         let newest = tokio::time::timeout(GLANCE, Box::pin(self.refresh())).await;
         Ok(newest.ok().and_then(Result::ok).unwrap_or(known))
     }
@@ -368,6 +365,13 @@ impl CatalogCache {
 
     /// The same, or what the replicas here have if leaders take longer than `patience`.
     pub(crate) async fn refresh_or_recall(&self, patience: Duration) -> Option<Arc<Catalog>> {
+        if let Some(edge) = self.kv.edge() {
+            if edge.is_connected() {
+                // Whatever comes of it, the copy has the answer.
+                let _ = tokio::time::timeout(patience, self.refresh()).await;
+            }
+            return self.follow_copy(edge).await.ok();
+        }
         match tokio::time::timeout(patience, self.refresh()).await {
             Ok(Ok(newest)) => Some(newest),
             Ok(Err(_)) | Err(_) => self.recall().await,

@@ -28,7 +28,7 @@ impl Server {
             // is asked.
             Err(TokenError::FromTheFuture) => {
                 match open(self.shown_here().await.unwrap_or_default()) {
-                    Err(TokenError::FromTheFuture) => open(self.await_oracle(timeout).await?),
+                    Err(TokenError::FromTheFuture) => open(newest_possible(self, timeout).await?),
                     answer => answer,
                 }
             }
@@ -65,5 +65,17 @@ impl Server {
                 }
             }
         }
+    }
+}
+
+/// No token that the cluster has given out is above this. An edge node that does not reach the oracle at once trusts the signature
+/// alone. A causal statement then still needs a cut at the token's timestamp, or the leaders.
+async fn newest_possible(server: &Server, timeout: Duration) -> SqlResult<Timestamp> {
+    match server.kv.edge() {
+        None => server.await_oracle(timeout).await,
+        Some(edge) if edge.is_connected() => {
+            Ok(server.await_oracle(LOOK).await.unwrap_or(Timestamp::MAX))
+        }
+        Some(_) => Ok(Timestamp::MAX),
     }
 }

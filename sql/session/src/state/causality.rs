@@ -21,6 +21,8 @@ pub(crate) struct Causality {
     pub(crate) token_published: Timestamp,
     /// By table: the storage to which this session has written provisionally.
     pub(crate) written_storage: BTreeMap<Oid, TableId>,
+    /// By table: the last transaction of this session that has written to it provisionally. `None` until that has committed.
+    written_by: BTreeMap<Oid, Option<Dot>>,
     /// By table: when its writes to a former storage were known to be merged.
     pub(crate) merged_at: BTreeMap<Oid, Timestamp>,
 }
@@ -52,12 +54,27 @@ impl Causality {
         core.notice(SqlError::notice(text).with_detail(
             "They are merged into their tables once the ranges have leaders. Conflicts appear in shanghai.conflicts.",
         ));
+        for writer in self.written_by.values_mut() {
+            writer.get_or_insert(dot);
+        }
         self.note_dot(dot);
     }
 
     /// A statement writes provisionally to `tables`.
     pub(crate) fn note_written<'t>(&mut self, tables: impl Iterator<Item = &'t TableDescriptor>) {
-        self.written_storage.extend(tables.map(|table| (table.oid, table.id)));
+        for table in tables {
+            self.written_storage.insert(table.oid, table.id);
+            self.written_by.insert(table.oid, None);
+        }
+    }
+
+    /// Whether this is an edge node whose copy has all of this session's provisional writes to `table`.
+    pub(crate) fn is_copied(&self, server: &Server, table: Oid) -> bool {
+        let (Some(edge), Some(log)) = (server.kv.edge(), server.kv.hand_off()) else {
+            return false;
+        };
+        let writer = self.written_by.get(&table).copied().flatten();
+        writer.is_some_and(|dot| log.is_merged_at(dot, edge.position()))
     }
 
     /// Those of `tables` that have left the storage to which this session has written.

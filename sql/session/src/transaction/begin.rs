@@ -328,7 +328,8 @@ pub(crate) async fn await_own_hints(session: &mut Session) -> SqlResult<()> {
 /// a table waits for the merge, and reads the table as of then or later.
 async fn follow_rewrites(session: &mut Session, plan: &VersionedPlan) -> SqlResult<()> {
     let rewritten = session.causal.rewritten(plan.descriptors());
-    if !session.causal.dots.is_empty() && !rewritten.is_empty() {
+    let is_copied = rewritten.iter().all(|table| session.causal.is_copied(&session.server, *table));
+    if !session.causal.dots.is_empty() && !is_copied {
         await_own_hints(session).await?;
     }
     for table in rewritten {
