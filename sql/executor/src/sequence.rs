@@ -192,7 +192,10 @@ impl Sequences {
     /// A provisional write must not need a leader: on a node that is cut off, it uses the block unchecked.
     async fn take_provisionally(&self, sequence: &Arc<SequenceDescriptor>) -> Option<Taken> {
         if !self.reserves.is_cut_off()
-            && self.kv.edge().is_none_or(|edge| edge.is_connected() && !self.prefers_reserve(sequence))
+            && self
+                .kv
+                .edge()
+                .is_none_or(|edge| edge.is_connected() && !self.prefers_reserve(sequence))
             && self.cut_off_at.lock().is_none_or(|at| at.elapsed() >= PROVISIONAL_PAUSE)
         {
             let check = self.check_block(sequence.oid, self.kv.catalog_changed());

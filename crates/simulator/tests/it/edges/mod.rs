@@ -2,6 +2,7 @@
 
 mod copy;
 mod sites;
+mod sql;
 
 use simulator::script::{Cut, Node, Site, sleep, until};
 use std::time::Duration;
