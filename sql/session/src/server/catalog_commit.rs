@@ -21,7 +21,6 @@ impl Server {
         txn: &dyn KvLocks,
         wait: WaitPolicy,
     ) -> SqlResult<Arc<Catalog>> {
-        self.require_centre("changing the schema")?;
         match txn.claim(&[persistence::version_key()], LockMode::Exclusive, wait).await?.first() {
             Some(LockedValue::Locked { value: Some(value), .. }) => {
                 self.locked_catalog(persistence::decode_version(value)?).await
@@ -33,8 +32,9 @@ impl Server {
     /// The catalog of `version`, which the caller has found under its lock on the version key.
     ///
     /// # Errors
-    /// 40001 if there is a later one, so that the lock was lost.
+    /// 40001 if there is a later one, so that the lock was lost. 0A000 on an edge node.
     pub(crate) async fn locked_catalog(&self, version: u64) -> SqlResult<Arc<Catalog>> {
+        self.require_centre("changing the schema")?;
         let mut newest = self.catalog.current().await?;
         if newest.version() < version {
             newest = self.catalog.refresh().await?;
