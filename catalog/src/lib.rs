@@ -14,6 +14,7 @@
 //! deparse          objects as SQL text: pg_get_indexdef, pg_get_constraintdef, ...
 //! bootstrap        what a new cluster contains
 //! persistence      the records under /system/catalog
+//! marks            when rows were deleted or merged, in tables that edge nodes copy
 //! difference       what differs between two snapshots
 //! options          checks of a table's WITH (...)
 //! conflict         how a table resolves conflicting provisional writes
@@ -57,6 +58,7 @@ pub mod feeds;
 pub mod index_checks;
 pub mod keys;
 pub mod large_objects;
+pub mod marks;
 pub mod naming;
 pub mod older_dumps;
 pub mod options;

@@ -6,6 +6,7 @@ use crate::backups::{BackupSchedule, Backups};
 use crate::change_jobs::{ChangeJob, IndexJob};
 use crate::expiry::{ExpiryJob, ExpirySchedule};
 use crate::feeds::{Feeds, upkeep};
+use crate::handoff::mark_expiry::expire_marks;
 use crate::handoff::service::Merges;
 use crate::standby::{StandbyJob, Standbys, status};
 use crate::subscriptions::SubscriptionJob;
@@ -39,6 +40,7 @@ pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
     services.standbys.register(Box::new(Standbys::default()));
     services.hand_off.register(Box::new(Merges));
     services.job_tasks.push(job_runner);
+    services.job_tasks.push(mark_expiry);
     services.job_tasks.push(slot_upkeep);
     services.job_tasks.push(session::server::sites::upkeep);
     services.job_tasks.push(session::server::sequence_reserves::upkeep);
@@ -55,6 +57,11 @@ fn job_runner(server: &Arc<Server>) -> BoxFuture<'static, ()> {
         Box::new(UndoSchedule::default()),
     ];
     Box::pin(Service::Jobs.task(move |tracker| run_jobs(server, &JOB_KINDS, schedules, tracker)))
+}
+
+fn mark_expiry(server: &Arc<Server>) -> BoxFuture<'static, ()> {
+    let server = Arc::downgrade(server);
+    Box::pin(Service::Expiry.task(move |tracker| expire_marks(server, tracker)))
 }
 
 fn standby_watch(server: &Arc<Server>) -> BoxFuture<'static, ()> {

@@ -28,6 +28,8 @@ pub const EPOCH_PATH: &str = "epoch/";
 const ADVISORY: &[u8] = b"\x01advisory/";
 /// Bytes of a key before its key columns: prefix, table id, index id.
 pub const TABLE_KEY_HEADER: usize = 1 + 8 + 4;
+/// The index id of a table's marks, which only describe changes of its rows (`catalog/src/marks.rs`).
+pub const MARKS_INDEX: u32 = u32::MAX - 3;
 
 /// The value stored under a key: opaque to everything below `catalog`.
 pub type Value = Bytes;

@@ -1,6 +1,6 @@
 //! Refuses new rows while the disk is nearly full, and deletions once they would leave no room for compactions.
 
-use core_domain::key::TABLE_KEY_HEADER;
+use core_domain::key::{MARKS_INDEX, TABLE_KEY_HEADER};
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{KvError, KvResult, RangeId, TxnId, WriteRef};
 use parking_lot::RwLock;
@@ -126,10 +126,28 @@ impl DiskSpace {
 }
 
 /// Whether `write` only describes another change of `txn`, as a chunk of a change log or an entry in the queue of a vector index
-/// does. Both have their writer's id at the start of the key. If that other change adds a row, its own range refuses it.
+/// does. Both have their writer's id at the start of the key. A row's mark is known by its index id. If that
+/// other change adds a row, its own range refuses it.
 fn is_change_record(write: WriteRef<'_>, txn: TxnId) -> bool {
     let (columns, id) =
         (write.key.get(TABLE_KEY_HEADER..).unwrap_or_default(), txn.0.to_be_bytes());
     let is_queued = columns.strip_prefix(&[0]).is_some_and(|rest| rest.starts_with(&id));
-    (columns.starts_with(&id) || is_queued) && !is_planted(PlantedBug::DeletesNeedRoom)
+    let header = write.key.get(..TABLE_KEY_HEADER).unwrap_or_default();
+    let is_mark = header.ends_with(&MARKS_INDEX.to_be_bytes());
+    (columns.starts_with(&id) || is_queued || is_mark) && !is_planted(PlantedBug::DeletesNeedRoom)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use core_domain::{Key, TableId};
+
+    #[test]
+    fn a_mark_is_part_of_its_deletion_and_a_row_is_not() {
+        for (index, expected) in [(MARKS_INDEX, true), (1, false)] {
+            let key = Key::index_prefix(TableId::new(6, 100), index).next();
+            let write = WriteRef { key: key.as_slice(), value: Some(&[1]), seen: None };
+            assert_eq!(is_change_record(write, TxnId(7)), expected);
+        }
+    }
 }

@@ -2,13 +2,15 @@
 
 use catalog::conflict::former::{FormerColumn, FormerStorage, StorageEnd};
 use catalog::conflict::has_strategy;
-use catalog::{Catalog, Oid, TableDescriptor, difference};
+use catalog::{Catalog, Oid, TableDescriptor, difference, marks};
 use core_domain::time::cluster_micros;
 use core_domain::{Key, Value, record};
 use datum::ColumnType;
 use datum::keywords::quote_identifier;
+use executor::execution::ExecContext;
 use expr::Expr;
 use schema_changes::CatalogUpdate;
+use sql_error::SqlResult;
 use std::collections::{BTreeMap, HashMap};
 
 /// The records for the commit to write. `conversions` has the new values of ALTER COLUMN TYPE, over the old rows.
@@ -56,6 +58,20 @@ pub(crate) fn records(
         writes.push((FormerStorage::key(old.id), Some(record::encode(&former).into())));
     }
     writes
+}
+
+/// The records of the storages that begin or cease to keep [`marks`] with `after`.
+pub(crate) async fn switches(
+    after: &Catalog,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<(Key, Option<Value>)>> {
+    let storages = marks::switched(&ctx.catalog, after);
+    if storages.is_empty() {
+        return Ok(Vec::new());
+    }
+    let now = ctx.host.shared().kv.now().await?;
+    let switches = storages.into_iter().map(|storage| marks::encode_switch(storage, now));
+    Ok(switches.map(|(key, value)| (key, Some(value))).collect())
 }
 
 /// Whether a rewrite keeps the columns of the primary key, and gives each old column at most a cast of its value.

@@ -94,7 +94,7 @@ pub struct AtCommit {
     pub audit: Vec<(AuditKind, String)>,
     /// The commit itself stores these.
     pub losses: Vec<Loss>,
-    /// It also writes these records of storage that takes no more provisional writes.
+    /// It also writes these records of storage that takes no more provisional writes, or begins or ceases to keep marks.
     pub former_storage: Vec<(Key, Option<Value>)>,
     /// The new catalog names the storage that the session's job has staged.
     pub keeps_staged: bool,
@@ -321,7 +321,10 @@ impl SchemaChange {
             Box::pin(change.carry_out(ctx)).await?;
         }
         let ended = if ctx.host.has_feature(Feature::LateSql) {
-            former_storage::records(&ctx.catalog, &self.update, &self.more.conversions)
+            let mut ended = former_storage::switches(&self.update.catalog, ctx).await?;
+            let conversions = &self.more.conversions;
+            ended.extend(former_storage::records(&ctx.catalog, &self.update, conversions));
+            ended
         } else {
             Vec::new()
         };

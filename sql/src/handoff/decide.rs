@@ -2,10 +2,12 @@
 //!
 //! A row is as its writer saw it if it has the same values, and its version is of the writer's snapshot, was merged from a
 //! hint that the writer knew, or is the copy that a rewrite has made. Any other version with the same values is a later write.
+//! So is a recorded deletion of a row that has come and gone where the writer saw none.
 
 use super::Mark;
 use super::locks::Ahead;
 use super::mapping::Target;
+use super::marks::{LastChange, LockedRow, Marks};
 use super::record::{ConflictRecord, RECORDED_BYTES_MAX, Sides};
 use super::rows::{RowChange, copy_columns, fill_defaults, same};
 use catalog::conflict::{Conflict, Strategy, Verdict};
@@ -20,7 +22,6 @@ use expr::Needs;
 use sql_base::Row;
 use sql_base::memory::row_bytes;
 use sql_error::SqlResult;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// A row of a hint, with the present key and columns of its table.
@@ -48,6 +49,8 @@ pub(super) struct Meeting {
     theirs_ms: u64,
     /// Why it is not known which side is the later one.
     undated: Option<&'static str>,
+    /// The commit that has deleted the row, if the table has a record of it. Zero for this transaction.
+    deleted_at: Option<Timestamp>,
     is_conflict: bool,
 }
 
@@ -81,13 +84,13 @@ impl Change {
         Ok(Self { code, key, before, ours, sides, seen_at, unknown, unset, rewritten_at })
     }
 
-    /// Locks the row. `written` has what earlier hints wrote in this transaction.
+    /// Locks the row and its mark.
     pub async fn meet(
         mut self,
         ctx: &ExecContext,
         hint: &Hint,
         ahead: &mut Ahead,
-        written: &HashMap<Key, Mark>,
+        marks: &mut Marks,
         timeline: &Timeline,
     ) -> SqlResult<Meeting> {
         let (stored, committed_at) = ahead.take(&*ctx.txn, &self.key).await?;
@@ -103,33 +106,43 @@ impl Change {
         if let Some(theirs) = &theirs {
             self.keep_unknown_columns(theirs);
         }
-        let (marked, marked_at) = ahead.take(&*ctx.txn, &Mark::key(&self.key)).await?;
-        let marked = Mark::decode(marked.as_deref())?.filter(|_| marked_at == committed_at);
-        let mark = written.get(&self.key).cloned().or(marked);
+        let has_same_values = same(&self.code, theirs.as_ref(), self.before.as_ref());
+        let row = LockedRow {
+            table: &self.code.table,
+            key: &self.key,
+            exists: theirs.is_some(),
+            committed_at,
+            is_as_seen: has_same_values && self.seen_at.is_none_or(|at| committed_at <= at),
+        };
+        let LastChange { at: changed_at, mark, is_recorded_deletion } =
+            marks.last_change(ctx, ahead, &row).await?;
+        let is_uncommitted = marks.written.contains_key(&self.key);
         let is_known =
             mark.as_ref().is_some_and(|mark| mark.dots.iter().any(|dot| knew(hint, *dot)));
-        let copied_at = self.rewritten_at.filter(|at| committed_at <= *at);
+        let copied_at = self.rewritten_at.filter(|at| changed_at <= *at);
         let is_newer = !is_known
             && self.seen_at.is_some_and(|seen_at| {
-                written.contains_key(&self.key) || (committed_at > seen_at && copied_at.is_none())
+                is_uncommitted || (changed_at > seen_at && copied_at.is_none())
             });
-        // Where there was no row, one that has come and gone since is nothing to overwrite.
-        let is_conflict = !same(&self.code, theirs.as_ref(), self.before.as_ref())
-            || (is_newer && theirs.is_some());
+        // Without a record, a row that has come and gone would count only until garbage collection.
+        let is_conflict =
+            !has_same_values || (is_newer && (theirs.is_some() || is_recorded_deletion));
         let ms_of = |at| timeline.time_of(at).max(0).cast_unsigned() / 1000;
         // What was merged was written earlier than it was committed. Of a copy, only the latest possible time is known.
         let theirs_ms = match &mark {
             Some(mark) => mark.written_ms,
-            None => ms_of(copied_at.filter(|_| theirs.is_some()).unwrap_or(committed_at)),
+            None => ms_of(copied_at.filter(|_| theirs.is_some()).unwrap_or(changed_at)),
         };
-        let undated = if theirs.is_none() && committed_at == Timestamp::ZERO {
+        let undated = if theirs.is_none() && mark.is_none() && changed_at == Timestamp::ZERO {
             Some("there is no such row, and since when is not known")
         } else if self.rewritten_at.map(ms_of) == Some(theirs_ms) && hint.written_ms < theirs_ms {
             Some("the table was rewritten, and when the row changed is not known")
         } else {
             None
         };
-        Ok(Meeting { change: self, theirs, mark, theirs_ms, undated, is_conflict })
+        let deleted_at = if is_uncommitted { Timestamp::ZERO } else { changed_at };
+        let deleted_at = is_recorded_deletion.then_some(deleted_at);
+        Ok(Meeting { change: self, theirs, mark, theirs_ms, undated, deleted_at, is_conflict })
     }
 
     /// An update or a deletion has not changed the columns that its writer did not know.
@@ -171,7 +184,7 @@ impl Change {
 
 impl Meeting {
     pub fn decide(self, hint: &Hint, catalog: &Catalog) -> SqlResult<Decision> {
-        let Self { change, theirs, mark, theirs_ms, undated, is_conflict } = self;
+        let Self { change, theirs, mark, theirs_ms, undated, deleted_at, is_conflict } = self;
         let Change { code, key, before, ours, sides, .. } = change;
         let resolution = Resolution::in_force(&code.table, catalog)?;
         let strategy = resolution.as_ref().map(|known| known.strategy);
@@ -207,6 +220,7 @@ impl Meeting {
         let keeps_theirs = same(&code, winner.as_ref(), theirs.as_ref());
         // An insert that loses is refused too: the writer's other rows may refer to its key.
         let is_hidden = is_conflict
+            && (before.is_some() || theirs.is_some())
             && (before.is_none() || !keeps_theirs)
             && differs_for_policies(&code, before.as_ref(), theirs.as_ref(), catalog);
         let names = (strategy.map_or("none", Strategy::name), outcome);
@@ -220,12 +234,16 @@ impl Meeting {
         let by = if is_shared {
             let mut dots = mark.map(|mark| mark.dots).unwrap_or_default();
             dots.push(hint.dot);
+            // Of two deletions, the one that was merged first counts.
+            let by = by.filter(|_| winner.is_some());
             Some(Mark { written_ms: by.map_or(theirs_ms, |by| by.written_ms), dots })
         } else {
             by
         };
         let is_renewed = is_shared || by.as_ref().is_some_and(|by| by.written_ms > theirs_ms);
-        let row = RowChange { code, key, old: theirs, new: winner, mark: by, is_renewed };
+        let deleted_at = deleted_at.filter(|_| is_shared);
+        let row =
+            RowChange { code, key, old: theirs, new: winner, mark: by, is_renewed, deleted_at };
         Ok(Decision { row, record, sides, is_conflict, is_hidden })
     }
 }

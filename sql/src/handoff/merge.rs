@@ -7,21 +7,23 @@
 //! a row's table was dropped or truncated ─▶ a record of that row, as if the hint had come just before
 //! ```
 
-use super::Mark;
 use super::decide::{Change, Decision, Meeting};
 use super::failures::{Attempt, Failures};
 use super::locks::{Ahead, LOCK_TIMEOUT};
 use super::mapping::{Mapping, Obstacle, hex, table_of};
+use super::marks::{self, Marks};
 use super::record::{ConflictRecord, Sides};
 use super::rows::{RowChange, runs_user_code, write_rows};
-use core_domain::{Hint, HintChange, Key, KvTransaction, ReadAt, TableId, Timeline, Value};
+use core_domain::{
+    Hint, HintChange, Key, KvTransaction, ReadAt, TableId, Timeline, Timestamp, Value,
+};
 use executor::execution::ExecContext;
 use executor::write::Effects;
 use session::Session;
 use session::server::is_row;
 use sql_base::limits::Limits;
 use sql_error::{SqlError, SqlResult, sqlstate};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,8 +40,7 @@ pub(super) struct Merge {
     ctx: Option<Arc<ExecContext>>,
     mappings: BTreeMap<TableId, Mapping>,
     ahead: Ahead,
-    /// What earlier hints wrote in this transaction.
-    written: HashMap<Key, Mark>,
+    marks: Marks,
     /// The transaction has only one hint.
     is_alone: bool,
 }
@@ -81,16 +82,18 @@ impl Merge {
         for id in ids {
             mappings.insert(id, Mapping::load(kv, id, &catalog, &server).await?);
         }
-        let (ahead, written) = (Ahead::default(), HashMap::new());
-        let mut merge = Self { ctx, mappings, ahead, written, is_alone: hints.len() == 1 };
+        let (ahead, marks) = (Ahead::default(), Marks::default());
+        let mut merge = Self { ctx, mappings, ahead, marks, is_alone: hints.len() == 1 };
         // All at once and in key order, as most transactions lock theirs. The order of the hints would cause many deadlocks.
         let rows = merge.keys_of(hints);
         if !rows.is_empty() {
-            let marks = rows.iter().map(Mark::key).collect();
+            let mut marked: Vec<Key> =
+                rows.iter().map(|row| marks::key_of(row, &catalog)).collect();
+            marked.sort_unstable();
             // One limit for all, because the locks that it has are already in the way of others.
             let locking = async {
                 merge.ahead.lock(kv, rows).await?;
-                merge.ahead.lock(kv, marks).await
+                merge.ahead.lock(kv, marked).await
             };
             let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
             locked.map_err(|_| {
@@ -112,7 +115,8 @@ impl Merge {
         let Some(ctx) = self.ctx.clone() else { return Ok(met) };
         let mut meetings = Vec::with_capacity(changes.len());
         for change in changes {
-            meetings.push(change.meet(&ctx, hint, &mut self.ahead, &self.written, timeline).await?);
+            meetings
+                .push(change.meet(&ctx, hint, &mut self.ahead, &mut self.marks, timeline).await?);
         }
         let lacks_defaults = meetings.iter().any(|meeting| meeting.change.lacks_defaults());
         let runs_user_code = lacks_defaults || has_user_code(&meetings, &ctx);
@@ -144,10 +148,10 @@ impl Merge {
                 met.push((record.refused(reason), sides));
                 continue;
             }
-            if row.is_written()
+            if (row.is_written() || row.deleted_at == Some(Timestamp::ZERO))
                 && let Some(mark) = row.mark
             {
-                self.written.insert(row.key, mark);
+                self.marks.written.insert(row.key, mark);
             }
             if is_conflict {
                 met.push((record, sides));

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! /system/handoff/progress/<node>/<incarnation>             the last dot that is in its tables
-//! /system/handoff/written/<row key>                         who wrote the row that was drained there, and when
+//! /system/handoff/written/<row key>                         who wrote the row that was drained there, and when: marks.rs
 //! /system/handoff/conflict/<node>/<incarnation>/<counter>/<n>          what one row met: record.rs
 //! /system/handoff/side/<node>/<incarnation>/<counter>/<n>/<side>       its rows, until it is resolved
 //! /system/handoff/former/<storage id>                       the layout of a storage that has ended: catalog::conflict::former
@@ -19,6 +19,8 @@ pub(crate) mod drain;
 mod failures;
 mod locks;
 mod mapping;
+pub(crate) mod mark_expiry;
+mod marks;
 mod merge;
 pub(crate) mod record;
 pub(crate) mod resolve;

@@ -200,7 +200,15 @@ async fn apply(
         (None, _) => {}
     }
     let text = row.as_ref().map(|row| row_text(&code, row));
-    let change = RowChange { code, key, old: now, new: row, mark: None, is_renewed: false };
+    let change = RowChange {
+        code,
+        key,
+        old: now,
+        new: row,
+        mark: None,
+        is_renewed: false,
+        deleted_at: None,
+    };
     write_rows(ctx, &[&change], Effects::default()).await?;
     Ok(text)
 }

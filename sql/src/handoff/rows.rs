@@ -1,7 +1,7 @@
 //! Writes the rows that a merge or a resolution has decided on.
 
-use super::Mark;
-use core_domain::Key;
+use super::{Mark, marks};
+use core_domain::{Key, Timestamp};
 use executor::execution::ExecContext;
 use executor::table_code::{IndexCode, TableCode};
 use executor::write::Effects;
@@ -22,6 +22,8 @@ pub(super) struct RowChange {
     pub mark: Option<Mark>,
     /// `new` is written even if it is the same as `old`.
     pub is_renewed: bool,
+    /// The commit that has already deleted the row, if only its mark changes. Zero for this transaction.
+    pub deleted_at: Option<Timestamp>,
 }
 
 impl RowChange {
@@ -45,10 +47,11 @@ pub(super) async fn write_rows(
         let change = |row: &&RowChange| (row.key.clone(), row.old.clone(), row.new.clone());
         let changes = changed.iter().map(change).collect();
         merge_rows(ctx, changed[0].code.clone(), changes, &mut effects).await?;
-        for row in changed {
-            if let Some(mark) = &row.mark {
-                ctx.txn.put(Mark::key(&row.key), mark.encode())?;
-            }
+    }
+    for row in rows.iter().filter(|row| row.is_written() || row.deleted_at.is_some()) {
+        if let Some(mark) = &row.mark {
+            let deleted_at = row.new.is_none().then(|| row.deleted_at.unwrap_or(Timestamp::ZERO));
+            marks::store(ctx, &row.key, mark, deleted_at)?;
         }
     }
     effects.finish(ctx).await

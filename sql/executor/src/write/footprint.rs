@@ -5,7 +5,7 @@
 
 use catalog::{
     Catalog, ColumnDescriptor, ConstraintDescriptor, ConstraintKind, IndexDescriptor, IndexKind,
-    IndexState, TableDescriptor,
+    IndexState, TableDescriptor, marks,
 };
 use plan::{DeleteOp, InsertOp, UpdateOp, WriteOp, WritePlan};
 
@@ -26,7 +26,7 @@ pub(super) fn is_row_local(plan: &WritePlan, catalog: &Catalog) -> bool {
         WriteOp::Insert(InsertOp { source: _, on_conflict }) => on_conflict.is_none(),
         WriteOp::Update(UpdateOp { source: _, set: _, changes_key }) => !changes_key,
         WriteOp::Delete(DeleteOp { source: _ }) => {
-            catalog.referenced_by(table.oid).next().is_none()
+            catalog.referenced_by(table.oid).next().is_none() && !marks::are_kept(table, catalog)
         }
         WriteOp::Merge(_) => false,
     };

@@ -8,6 +8,7 @@
 //! change them (writer.rs)    claim what must be unique (unique.rs) ─▶ put row and index entries
 //!   ON CONFLICT (conflict.rs), UNIQUE … DEFERRABLE (postponed.rs, deferred_unique.rs)
 //!   of published tables: into the change log (logging.rs); for subscriptions (replicated.rs)
+//!   of tables that edge nodes copy: a mark for each deletion (deletions.rs)
 //! provisional writes          which statements (provisional.rs) and triggers (trigger_reach.rs) can make them
 //! large values                outside their rows (large_values.rs); those that a statement reads (needs.rs)
 //! MERGE (merge.rs)           chooses between these steps for each row
@@ -29,6 +30,7 @@ mod children;
 mod conflict;
 pub mod deferred;
 pub mod deferred_unique;
+mod deletions;
 pub mod exclusion;
 mod footprint;
 mod inverted;

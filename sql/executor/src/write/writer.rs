@@ -381,6 +381,11 @@ impl<'a> Writer<'a> {
         if !refreshed.is_empty() {
             Box::pin(self.refresh_entries(refreshed)).await?;
         }
+        if plans.iter().any(|plan| plan.0.is_some()) && self.records_deletions() {
+            let moved = changes.iter().zip(&plans).filter(|(_, plan)| plan.0.is_some());
+            let keys: Vec<Key> = moved.map(|(change, _)| change.key.clone()).collect();
+            Box::pin(self.record_deletions(keys)).await?;
+        }
         for (change, (moved, lineage, entries)) in changes.iter().zip(plans) {
             let types = &self.ctx.types;
             if let Some(new_key) = &moved {
@@ -458,6 +463,10 @@ impl<'a> Writer<'a> {
             Box::pin(self.fetch_for_delete(rows)).await?;
         }
         rows.iter().try_for_each(|doomed| self.log(Some(&doomed.row), None))?;
+        if self.records_deletions() {
+            let keys: Vec<Key> = rows.iter().map(|doomed| doomed.key.clone()).collect();
+            Box::pin(self.record_deletions(keys)).await?;
+        }
         self.delete_unlogged(rows, effects).await
     }
 
@@ -561,6 +570,9 @@ impl<'a> Writer<'a> {
             place.heritage = old.map(Lineage::of).transpose()?;
         }
         drop(gone_keys);
+        if self.records_deletions() {
+            Box::pin(self.record_deletions(vacated(&changed, &placed))).await?;
+        }
         self.delete(&mut gone, effects).await?;
         // What becomes of their relatives is asked when the new rows are there.
         self.delete_unlogged(&changed, &mut Effects::default()).await?;
@@ -653,6 +665,12 @@ impl<'a> Writer<'a> {
         let key = self.code.row_keys.of_row(&change.new)?;
         Ok((key != change.key).then_some(key))
     }
+}
+
+/// The keys of `old` that none of `new` has.
+fn vacated(old: &[Doomed], new: &[Placed]) -> Vec<Key> {
+    let taken: HashSet<&Key> = new.iter().map(|place| &place.key).collect();
+    old.iter().filter(|row| !taken.contains(&row.key)).map(|row| row.key.clone()).collect()
 }
 
 fn unique_key(entry: &Option<IndexEntry>) -> Option<Key> {
