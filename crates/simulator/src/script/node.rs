@@ -86,6 +86,11 @@ impl Node {
         self.machine.disk().0.lock().fillings = u32::from(is_full);
     }
 
+    /// As RocksDB does now and then. Garbage collection removes only the tombstones that a compaction has met.
+    pub fn compact(&self) {
+        self.machine.disk().compact();
+    }
+
     /// It must be stopped.
     pub fn change_address(&self) {
         self.world.change_address(self.machine);

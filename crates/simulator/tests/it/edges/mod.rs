@@ -3,6 +3,7 @@
 mod copy;
 mod sites;
 mod sql;
+mod deletions;
 
 use simulator::script::{Cut, Node, Site, sleep, until};
 use std::time::Duration;
