@@ -23,7 +23,7 @@ OPTIMISED := $(foreach crate,$(CRATES),$(foreach setting,$(OPTIMISED_SETTINGS),-
 # Planted bugs exist only where core_domain has debug assertions. The soak's tests need them.
 WITH_PLANTED_BUGS := --config profile.dev.package.core_domain.debug-assertions=true
 
-.PHONY: build release dist image test-image run demo demo-partition check test sim sim-coverage fuzz soak suites bench lint fmt bless setup setup-tests env
+.PHONY: build release dist image test-image run demo demo-partition demo-shops check test sim sim-coverage fuzz soak suites bench lint fmt bless setup setup-tests env
 
 ## env: what to evaluate in a shell that calls cargo directly: eval $(make -s env)
 env:
@@ -57,6 +57,10 @@ demo: build
 ## demo-partition: what a cut-off node may still do, and what becomes of it
 demo-partition: build
 	scripts/demo-partition $(BINARY)
+
+## demo-shops: a centre and two edge nodes; one is cut off, sells, and returns
+demo-shops: build
+	examples/shops/run.py $(BINARY)
 
 ## check: one test or one script: make check T=part_of_a_test_name, make check T=query.slt
 check: setup-tests
