@@ -22,6 +22,7 @@ mod deployment;
 mod differential;
 mod distributed;
 mod dumps;
+mod edges;
 mod encryption_at_rest;
 mod expiry;
 mod failed_writes;
