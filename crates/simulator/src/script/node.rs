@@ -96,6 +96,11 @@ impl Node {
         self.world.change_address(self.machine);
     }
 
+    /// From its next start on, it acts as a release that knows cluster versions up to `version`.
+    pub fn set_binary_version(&self, version: u32) {
+        self.machine.binary_version.set(version);
+    }
+
     /// Puts its wall clock ahead of the true time, or behind.
     pub fn set_clock_offset(&self, seconds: i64) {
         self.machine.wall_offset_ms.set(seconds * 1000);

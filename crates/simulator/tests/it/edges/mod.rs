@@ -4,6 +4,7 @@ mod copy;
 mod sites;
 mod sql;
 mod deletions;
+mod upgrades;
 
 use simulator::script::{Cut, Node, Site, sleep, until};
 use std::time::Duration;
