@@ -6,6 +6,7 @@ import signal
 import statistics
 import time
 from collections import defaultdict
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -29,6 +30,7 @@ CHANGES_PER_SALE = 2 * LINES
 PRODUCTS = 1000
 STOCK = 1_000_000_000
 RESTARTS = 2
+SALES = max(RESTARTS + 1, settings.BACKLOG_CHANGES // CHANGES_PER_SALE)
 # Sales at the start and at the end whose statements are timed, each after as many that warm the node up.
 TIMED_SALES = 1000
 LOAD = f"""
@@ -59,15 +61,15 @@ Times = dict[str, list[float]]
 
 
 class Member:
-    """A node of the three that can be killed and started again."""
+    """A node that can be killed and started again."""
 
-    def __init__(self, binary: str, directory: Path, ports: list[int], join: str) -> None:
-        self.binary, self.directory, self.ports, self.join = binary, directory, ports, join
+    def __init__(self, command: list[str], directory: Path, ports: list[int], *flags: str) -> None:
+        self.command, self.directory, self.ports, self.flags = command, directory, ports, flags
         self.process = ExitStack()
         self.node = self.spawn()
 
     def spawn(self) -> Node:
-        return self.process.enter_context(starting_node([self.binary], self.directory, self.ports, self.join, stop=signal.SIGKILL))
+        return self.process.enter_context(starting_node(self.command, self.directory, self.ports, *self.flags, stop=signal.SIGKILL))
 
     def start(self) -> None:
         self.node = self.spawn()
@@ -88,13 +90,12 @@ class Member:
 
 
 def run(programs: Programs) -> None:
-    sales = max(RESTARTS + 1, settings.BACKLOG_CHANGES // CHANGES_PER_SALE)
     with TemporaryDirectory() as directory, ExitStack() as stack:
         ports = free_ports(9)
         join = "--join=" + ",".join(f"127.0.0.1:{port}" for port in ports[1::3])
         members: list[Member] = []
         for at in range(0, len(ports), 3):
-            members.append(Member(programs.binary, Path(directory, str(at)), ports[at : at + 3], join))
+            members.append(Member([programs.binary], Path(directory, str(at)), ports[at : at + 3], join))
             stack.callback(members[-1].kill)
         till, *others = members
         wait_until(till.node.server, "true")
@@ -107,19 +108,19 @@ def run(programs: Programs) -> None:
         for member in others:
             member.kill()
         time.sleep(3)
-        products = sell_alone(till, sales)
+        products = sell_alone(till, SALES)
         for member in others:
             member.start()
-        await_merge(members, sales)
-        check(members, sales, products)
+        await_merge(members, SALES)
+        check(members, SALES, products)
 
 
 def first_product(sale: int) -> int:
     return sale * LINES % PRODUCTS
 
 
-def sell_alone(till: Member, sales: int) -> int:
-    """Returns the sum of the products of all lines."""
+def sell_alone(till: Member, sales: int, meanwhile: Callable[[int], None] = lambda _: None) -> int:
+    """Calls `meanwhile` with the number of each sale, outside the timing. Returns the sum of the products of all lines."""
     timed = max(1, min(TIMED_SALES, sales // 12))
     early: Times = defaultdict(list)
     late: Times = defaultdict(list)
@@ -136,6 +137,7 @@ def sell_alone(till: Member, sales: int) -> int:
         memory = till.megabytes()
         for sale in range(start, end):
             sell(session, sale, early if timed <= sale < 2 * timed else late if sale >= sales - timed else None)
+            meanwhile(sale)
             if sale % 100 == 0:
                 memory = max(memory, till.megabytes())
         report.value("Most memory while cut off", "MB", [memory], ("First third", "Second third", "Last third")[part])

@@ -12,6 +12,8 @@ import calls
 import catalogs
 import cold
 import distance
+import edge_backlog
+import edge_cost
 import encryption
 import events
 import everyday
@@ -104,6 +106,8 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "everyday": on_new_servers(everyday.run),
     "ageing": ageing.run,
     "backlog": backlog.run,
+    "edge": edge_backlog.run,
+    "edges": edge_cost.run,
     "events": on_new_servers(events.run),
     "tpch_cluster": tpch_cluster.run,
     "tpch_large": tpch_large.run,
