@@ -153,6 +153,8 @@ listed_enum! {
         CachedSpansForgetRows,
         /// A range's only voter writes without its log although it has a learner (rule 13).
         LearnersMissUnloggedWrites,
+        /// A leader keeps the non-voters that its range's rule no longer names.
+        NonVotersOutliveTheirRule,
         /// The write filter does not note status records, so a leader does not look for them (rule 4).
         WriteFilterMissesRecords,
         /// A leader does not read the keys of a part that the change index lists, so it misses copies and conflicts (rule 3).

@@ -13,6 +13,7 @@ use crate::descriptor::{RangeDescriptor, ReplicaRole};
 use crate::error::Result;
 use crate::raft_types::Place;
 use cluster::Peer;
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::version::Feature;
 use core_domain::{NodeId, ReplicaId, Span};
 use std::collections::BTreeSet;
@@ -35,7 +36,7 @@ pub async fn reconcile(
     // Without the lock: a slow non-voter must not keep a merge or a repair from taking it.
     leader.restore_missing(|role| role == ReplicaRole::NonVoter, peers, is_up).await;
     let spare = outside(&leader.descriptor(), target);
-    if !spare.is_empty() {
+    if !spare.is_empty() && !is_planted(PlantedBug::NonVotersOutliveTheirRule) {
         let Some(_changing) = try_change(leader, span) else { return Ok(()) };
         tracing::info!(range = %leader.range(), ?spare, "removing non-voters");
         leader.remove_learners(spare).await?;

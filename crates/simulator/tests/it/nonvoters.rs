@@ -1,6 +1,7 @@
 //! Replicas that do not vote: what their node can do with them, and that the other nodes never wait for it.
 
 use crate::value;
+use core_domain::planted::{PlantedBug, plant};
 use simulator::script::{Cut, Node, Site, apply, sleep, until};
 use simulator::simulated_cluster;
 use std::time::Duration;
@@ -157,6 +158,18 @@ fn a_nonvoter_gets_the_writes_of_a_lone_voter(site: Site) {
     await_total_from(chain.shop, "200", chain.shop_id);
     chain.session.commit("UPDATE stock SET n = 3");
     await_total_from(chain.shop, "300", chain.shop_id);
+}
+
+/// Every seed ends with the same check of health.
+#[apply(simulated_cluster!)]
+fn health_finds_a_nonvoter_that_outlives_its_rule(site: Site) {
+    plant(PlantedBug::NonVotersOutliveTheirRule);
+    let mut chain = Chain::start(site);
+    chain.centre[0].await_healthy();
+    chain.session.commit("ALTER TABLE stock SET (nonvoter_localities = 'site=centre')");
+    sleep(Duration::from_secs(10));
+    chain.await_nonvoters(1);
+    chain.centre[0].await_cause("nonvoter_localities_unmet");
 }
 
 #[apply(simulated_cluster!)]
