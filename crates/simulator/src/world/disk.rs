@@ -5,7 +5,7 @@
 //! | Crash | A suffix of the unsynced batches is lost. |
 //! | Failed write | The process ends at once. |
 //! | Damaged log | The next crash also loses synced batches, but no ingested file, and the next start is told so. |
-//! | Damaged file | Reads of some stored versions fail, until the node drops the file. |
+//! | Damaged file | Reads of some stored versions fail, until the node drops the file or replaces its database. |
 //! | Slow, full | Syncs take longer; the engine reports that it has no room. |
 //! | Small | Stored versions count against a capacity. Beyond it the engine reports that it has no room, and they use up a reserve. |
 
@@ -20,10 +20,11 @@ use replication::facts::UnloggedWrite;
 use replication::rebuild;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use storage::{
-    BatchOp, Cf, Claim, CrashEngine, DamagedFile, Engine, EngineIterator, EngineMetric,
-    EngineReader, Garbage, IterOptions, LogLoss, LossKind, Space, StorageError, StorageResult,
-    WriteBatch,
+    BatchOp, Cf, Claim, CrashEngine, DERIVED_PREFIX, DamagedFile, Engine, EngineIterator,
+    EngineMetric, EngineReader, Garbage, IterOptions, LogLoss, LossKind, Space, StorageError,
+    StorageResult, WriteBatch,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -195,6 +196,7 @@ impl Disk {
             disk: self.clone(),
             ended,
             size_factor,
+            replacements: AtomicU64::new(0),
         }
     }
 
@@ -241,6 +243,7 @@ pub struct DiskEngine {
     disk: Arc<Disk>,
     ended: CancellationToken,
     size_factor: u64,
+    replacements: AtomicU64,
 }
 
 impl DiskEngine {
@@ -378,6 +381,25 @@ impl Engine for DiskEngine {
             keys: Some((Cf::Data, file.first, file.last)),
         };
         Ok(known.map(describe).into_iter().collect())
+    }
+
+    fn replace(&self, keep: &WriteBatch) -> StorageResult<()> {
+        let mut batch = WriteBatch::new();
+        for cf in [Cf::Data, Cf::Lock, Cf::Txn, Cf::Raft] {
+            batch.delete_range(cf, Bytes::new(), storage::keyspace::end_of_family());
+        }
+        batch.delete_range(Cf::Local, vec![DERIVED_PREFIX], vec![DERIVED_PREFIX + 1]);
+        batch.append(keep.clone());
+        self.replacements.fetch_add(1, Ordering::Relaxed);
+        self.write(batch, true)?;
+        if !self.ended.is_cancelled() {
+            self.disk.0.lock().file_damage = None;
+        }
+        Ok(())
+    }
+
+    fn replacements(&self) -> u64 {
+        self.replacements.load(Ordering::Relaxed)
     }
 
     fn metrics(&self) -> Vec<EngineMetric> {
