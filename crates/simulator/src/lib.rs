@@ -10,6 +10,7 @@
 //! run.rs       the phases of a run, and its last checks
 //! schedule.rs  what a seed stands for: a cluster, faults and clients
 //! workloads/   what clients do, and what they must see
+//! edges.rs     the start and the return of a seed's edge nodes
 //! rules/       checks the rules of the transaction core from inside
 //! faults/      what goes wrong
 //! session.rs   a client's connections
@@ -30,6 +31,7 @@ mod child;
 mod chunks;
 pub mod cli;
 mod dice;
+mod edges;
 mod faults;
 mod hunt;
 mod inspect;

@@ -4,6 +4,7 @@
 //! the cluster forms ─▶ settings and tables ─▶ clients and faults ─▶ the faults end ─▶ drills ─▶ the cluster must settle ─▶ checks
 //! ```
 
+use crate::edges;
 use crate::faults::causes::Cause;
 use crate::faults::{self, Fault, Intervention};
 use crate::inspect::{self, Finding, eventually};
@@ -95,7 +96,12 @@ impl Run {
         sleep_ms(SETUP_NEWS_MS).await;
         tracing::info!("the load begins");
         let injected = faults::inject(world, self.schedule.faults.clone());
-        for (name, has_happened) in tokio::join!(self.load(), injected).1 {
+        let late_edges = async {
+            if self.schedule.cluster.starts_on_previous_release {
+                self.start_edges().await;
+            }
+        };
+        for (name, has_happened) in tokio::join!(self.load(), injected, late_edges).1 {
             self.count(&format!("fault {name}"), has_happened);
         }
         tracing::info!("the load and the faults have ended");
@@ -120,12 +126,23 @@ impl Run {
             self.insist("set-up", &mut session, async |session| session.run(&statement).await)
                 .await;
         }
+        if !self.schedule.cluster.starts_on_previous_release {
+            self.start_edges().await;
+        }
         for workload in self.workloads.values() {
             self.insist("set-up", &mut session, async |session| workload.start(session).await)
                 .await;
         }
         if self.schedule.cluster.moves_oracle {
             self.insist("set-up", &mut session, move_oracle).await;
+        }
+    }
+
+    async fn start_edges(&self) {
+        if self.workloads.keys().any(|name| workloads::needs_edges(name)) {
+            edges::await_upgrade(self.world).await;
+            self.insist("set-up", &mut self.new_session(0, false), edges::set_rules).await;
+            edges::start(self.world).await;
         }
     }
 
@@ -158,7 +175,11 @@ impl Run {
                 continue;
             };
             sleep_ms(wait_ms.saturating_sub(LATENESS_MS_MAX)).await;
-            let outcome = match session.use_machine(step.machine).await {
+            let connected = match client.edge {
+                Some(edge) => session.use_edge(edge).await,
+                None => session.use_machine(step.machine).await,
+            };
+            let outcome = match connected {
                 Ok(()) => workload.run(&mut session, &step.operation).await,
                 Err(error) => Err(error),
             };
@@ -247,9 +268,10 @@ impl Run {
             check("an idle transaction", idler.run("INSERT INTO visits VALUES (0); COMMIT").await);
             idler.end_block().await;
         }
-        for (name, workload) in &self.workloads {
+        for (name, workload) in self.workloads.iter().filter(|it| !workloads::needs_edges(it.0)) {
             self.insist(name, session, async |session| workload.verify(session).await).await;
         }
+        self.settle_edges(session, ended).await;
         eventually("large values", async || crate::chunks::chunks_are_exact(world).await).await;
         for table in self.tables.iter() {
             let verify = async |session: &mut Session| table.verify_and_drop_indexes(session).await;
@@ -270,11 +292,39 @@ impl Run {
         self.refuse_needless_repairs();
     }
 
+    /// Garbage collection has passed `ended`, although some edge nodes are still away.
+    async fn settle_edges(&self, session: &mut Session, ended: Timestamp) {
+        let world = self.world;
+        if world.edges().is_empty() {
+            return;
+        }
+        let is_any_away = faults::edges::is_any_away();
+        if is_any_away && world.plan.edges.outlasts_records {
+            eventually("expiry of records", async || edges::records_have_expired(world, ended))
+                .await;
+        }
+        // Health may report an edge node that is overdue.
+        let may_be_overdue = world.plan.settings.contains_key(edges::AWAY_MAX);
+        if is_any_away && !may_be_overdue {
+            eventually("health without an edge node", async || is_healthy(world).await).await;
+        }
+        edges::recall(world).await;
+        if may_be_overdue {
+            let reset = format!("ALTER SYSTEM RESET {}", edges::AWAY_MAX);
+            self.insist("availability", session, async |session| session.run(&reset).await).await;
+        }
+        for (name, workload) in self.workloads.iter().filter(|it| workloads::needs_edges(it.0)) {
+            self.insist(name, session, async |session| workload.verify(session).await).await;
+        }
+        eventually("leftovers", async || inspect::nothing_is_held(world, ended)).await;
+    }
+
     async fn restore_cluster(&self, nodes: usize, crashes: bool) {
         let (world, session, kind) =
             (self.world, &mut self.new_session(0, false), "RESTORE CLUSTER");
         tracing::info!("DRILL {kind}");
         self.count("drill RestoreCluster", true);
+        self.insist(kind, session, edges::remove).await;
         let dumps = self.insist(kind, session, restore::back_up).await;
         restore::replace_cluster(world, nodes);
         eventually("formation", async || is_healthy(world).await).await;
@@ -352,8 +402,10 @@ async fn compact_in_turns(world: &'static World) {
     loop {
         sleep_ms(world.draw() % COMPACTION_INTERVAL_MS + 1).await;
         let machine = world.machine(world.draw() as usize);
-        if machine.process().is_some() && machine.pauses.get() == 0 {
-            machine.disk().compact();
+        for machine in [machine].into_iter().chain(world.edges()) {
+            if machine.process().is_some() && machine.pauses.get() == 0 {
+                machine.disk().compact();
+            }
         }
     }
 }

@@ -4,6 +4,7 @@
 //! nodes' own random numbers. Times count from the start of the load.
 
 use crate::dice::Dice;
+use crate::edges::EdgePlan;
 use crate::faults::{self, Fault};
 use crate::workloads::Mix;
 use crate::workloads::drills::Drill;
@@ -31,6 +32,7 @@ pub struct ClusterPlan {
     pub nodes: usize,
     /// Machines take turns in so many zones.
     pub zones: usize,
+    pub edges: EdgePlan,
     pub starts_on_previous_release: bool,
     /// The oracle moves away before the load. Otherwise one node leads all ranges for the first seconds.
     pub moves_oracle: bool,
@@ -107,6 +109,9 @@ pub struct Client {
     /// Then its steps' machines do not matter.
     #[serde(default)]
     pub uses_proxy: bool,
+    /// The edge node that it uses, in place of its steps' machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub edge: Option<usize>,
     /// One after the other. A client that has fallen behind skips some.
     pub steps: Vec<Step>,
 }
@@ -123,8 +128,11 @@ impl Schedule {
         let dice = Dice::new(seed);
         let duration_ms = dice.fork("duration").within(5000..=15_000);
         let mut cluster = ClusterPlan::choose(&mut dice.fork("cluster"));
-        let mix = Mix::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
-        let faults = faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
+        let mut mix = Mix::choose(&dice.fork("workloads"), &mut cluster, duration_ms);
+        mix.add_edges(&mut dice.fork("edges"), &mut cluster, duration_ms);
+        let mut faults =
+            faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
+        faults::edges::add(&mut dice.fork("edge faults"), &cluster, duration_ms, &mut faults);
         let drills = Drill::choose(&mut dice.fork("drills"));
         Self { cluster, workloads: mix.configs, faults, clients: mix.clients, drills }
     }
@@ -163,6 +171,7 @@ impl Default for ClusterPlan {
         Self {
             nodes: 3,
             zones: 1,
+            edges: EdgePlan::default(),
             starts_on_previous_release: false,
             moves_oracle: false,
             latency_ms: 1,
@@ -214,6 +223,7 @@ impl ClusterPlan {
         Self {
             nodes: dice.pick(&[1, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5]),
             zones: dice.pick(&[1, 1, 2, 3]),
+            edges: usual.edges,
             starts_on_previous_release,
             moves_oracle: dice.chance(70),
             latency_ms: dice.pick(&[1, 1, 1, 1, 1, 2, 5, 15]),

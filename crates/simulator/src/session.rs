@@ -186,7 +186,25 @@ impl Session {
 
     /// Later statements go to the `nth` machine, outside a transaction block and at `strong`.
     pub async fn use_machine(&mut self, nth: usize) -> Result<()> {
-        let machine = self.world.machine(nth);
+        self.attach(self.world.machine(nth)).await?;
+        self.set_consistency(ConsistencyLevel::Strong).await
+    }
+
+    /// Later statements go to the `nth` edge node, at the level that the session last had there. A login must not need its link.
+    pub async fn use_edge(&mut self, nth: usize) -> Result<()> {
+        let attached = self.attach(self.world.edge(nth).ok_or(Error::Lost)?).await;
+        if let Err(error) = &attached {
+            require!(!error.is_one_of(&["58030"]), "a login at edge node {nth}: {error}");
+        }
+        attached
+    }
+
+    /// Which edge node it uses, if any.
+    pub fn edge(&self) -> Option<usize> {
+        self.world.edges().iter().position(|machine| machine.index == self.machine)
+    }
+
+    async fn attach(&mut self, machine: &Machine) -> Result<()> {
         if self.proxy.is_none() || self.connections.is_empty() {
             self.machine = machine.index;
         }
@@ -196,7 +214,7 @@ impl Session {
             self.connections.insert(self.machine, connection);
             self.receive("connect").await?;
         }
-        self.set_consistency(ConsistencyLevel::Strong).await
+        Ok(())
     }
 
     fn connect(&self, machine: &Machine) -> Option<Connection> {
@@ -392,6 +410,7 @@ impl Session {
             sent_ms: now_ms(),
             block_began_ms: connection.block.map(|block| block.began_ms),
             is_eventual: connection.consistency == ConsistencyLevel::Eventual,
+            is_at_edge: host.is_edge.get(),
         };
         let ended = connection.ended.clone();
         let received = tokio::select! {

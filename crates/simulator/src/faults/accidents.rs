@@ -10,7 +10,7 @@ use std::cell::Cell;
 pub struct Undo(Option<Box<dyn FnOnce()>>);
 
 impl Undo {
-    fn by(undo: impl FnOnce() + 'static) -> Self {
+    pub(super) fn by(undo: impl FnOnce() + 'static) -> Self {
         Self(Some(Box::new(undo)))
     }
 }
@@ -95,6 +95,7 @@ pub(super) async fn happen(world: &'static World, fault: &Fault, lasts_ms: u64) 
             let injection = injection.clone();
             vec![Undo::by(move || injection.end())]
         }
+        Fault::Edge { .. } => unreachable!("they have a module of their own"),
         Fault::Operator(_) => unreachable!("the operator carries those out"),
     };
     sleep_ms(lasts_ms).await;
@@ -124,7 +125,7 @@ pub fn pause(world: &'static World, machine: &'static Machine) -> Vec<Undo> {
     vec![count_in(&machine.pauses), silence(world, machine)]
 }
 
-fn add_noise(world: &'static World, noise: Noise) -> Undo {
+pub(super) fn add_noise(world: &'static World, noise: Noise) -> Undo {
     world.network.links().noises.push(noise.clone());
     Undo::by(move || remove_one(&mut world.network.links().noises, &noise))
 }

@@ -10,6 +10,9 @@
 //! | 57014 | `statement_timeout` has passed. |
 //!
 //! Other transactions are always there, so 40001 and 40P01 always have a cause.
+//!
+//! A fault of an edge node counts only for statements on edge nodes. The cluster neither keeps their snapshots nor asks them whether
+//! their transactions live, so there 72000 and 57P02 always have a cause. [`on_copy`](crate::edges::on_copy) is stricter.
 
 use crate::schedule::ClusterPlan;
 use crate::timeline::now_ms;
@@ -27,6 +30,7 @@ const ELECTION_MS: u64 = 1000;
 #[derive(Clone, Copy)]
 pub enum Cause {
     Fault,
+    EdgeFault,
     FailPoint,
     FullDisk,
     SmallDisk,
@@ -40,7 +44,7 @@ struct Presence {
 }
 
 thread_local! {
-    static PRESENCES: [Cell<Presence>; 4] = Default::default();
+    static PRESENCES: [Cell<Presence>; 5] = Default::default();
 }
 
 /// Its cause is present until it is dropped.
@@ -63,7 +67,7 @@ impl Drop for Present {
     fn drop(&mut self) {
         let until_ms = now_ms()
             + match self.0 {
-                Cause::Fault | Cause::FailPoint => FAULT_AFTERMATH_MS,
+                Cause::Fault | Cause::EdgeFault | Cause::FailPoint => FAULT_AFTERMATH_MS,
                 Cause::FullDisk | Cause::SmallDisk => DISK_NEWS_MS,
             };
         PRESENCES.with(|all| {
@@ -80,6 +84,7 @@ pub struct Attempt<'a> {
     pub block_began_ms: Option<u64>,
     /// Its writes may be provisional, which a full node always refuses.
     pub is_eventual: bool,
+    pub is_at_edge: bool,
 }
 
 impl Attempt<'_> {
@@ -98,6 +103,16 @@ impl Attempt<'_> {
                 (met(Cause::FullDisk) || met(Cause::SmallDisk), "a small disk")
             }
             _ if is_for_room(error) => (met(Cause::FullDisk), "a full disk"),
+            "57P02" | "72000" if self.is_at_edge => return None,
+            "08006" | "08007" | "40003" | "57P01" | "57P03" | "58030"
+                if self.is_at_edge && met(Cause::EdgeFault) =>
+            {
+                return None;
+            }
+            // A cut with a new layout waits for the backlog, which any row lock delays.
+            "58030" if error.message.contains("copy does not have the cluster's newest schema") => {
+                return None;
+            }
             "72000" => (self.reads_collected_past(plan) || met(Cause::Fault), "an old snapshot"),
             "08006" | "08007" | "57P01" | "57P03" => {
                 (met(Cause::Fault), "a node that stops or starts")

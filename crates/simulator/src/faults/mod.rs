@@ -4,6 +4,7 @@
 //! choice.rs     which faults a seed gives
 //! accidents.rs  faults that end by themselves, and may overlap
 //! causes.rs     which errors they explain, and for how long
+//! edges.rs      faults of edge nodes
 //! injection.rs  when the nodes hit their fail points
 //! operator.rs   losses of data and changes of the cluster: one at a time, each until the cluster has recovered
 //! ```
@@ -11,6 +12,7 @@
 pub mod accidents;
 pub mod causes;
 mod choice;
+pub mod edges;
 mod injection;
 pub mod operator;
 
@@ -22,6 +24,7 @@ use crate::timeline::now_ms;
 use crate::world::{Machine, World, sleep_ms};
 use causes::Cause;
 use core_domain::probes::CodeProbe;
+use edges::EdgeFault;
 use futures::future::join_all;
 use operator::Operator;
 use replication::SYSTEM_RANGE;
@@ -62,6 +65,11 @@ pub enum Fault {
         has_power: bool,
     },
     CrashAll,
+    /// Of one of the seed's edge nodes.
+    Edge {
+        edge: usize,
+        fault: EdgeFault,
+    },
     /// A clean stop, and a new start.
     Restart(Target),
     /// On one machine, or on all. They are restarted when it ends.
@@ -164,6 +172,7 @@ impl Fault {
         let text = match self {
             Self::Operator(intervention) => format!("{intervention:?}"),
             Self::FailPoint(injection) => format!("{:?}", injection.point),
+            Self::Edge { fault, .. } => format!("Edge{fault:?}"),
             accident => format!("{accident:?}"),
         };
         text.chars().take_while(char::is_ascii_alphabetic).collect()
@@ -183,6 +192,7 @@ pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(Stri
         tracing::info!("FAULT for {lasts_ms} ms: {fault:?}");
         let causes: &[Cause] = match fault {
             Fault::FailPoint(_) => &[Cause::FailPoint],
+            Fault::Edge { .. } => &[Cause::EdgeFault],
             Fault::FullDisk(_) => &[Cause::Fault, Cause::FullDisk],
             Fault::SmallDisk { .. } => &[Cause::Fault, Cause::SmallDisk],
             _ => &[Cause::Fault],
@@ -190,6 +200,7 @@ pub async fn inject(world: &'static World, faults: Vec<TimedFault>) -> Vec<(Stri
         let _present = Vec::from_iter(causes.iter().map(|cause| cause.begin()));
         let has_happened = match fault {
             Fault::Operator(intervention) => operator.intervene(intervention, lasts_ms).await,
+            Fault::Edge { edge, fault } => edges::happen(world, edge, fault, lasts_ms).await,
             ref accident => {
                 accidents::happen(world, accident, lasts_ms).await;
                 true

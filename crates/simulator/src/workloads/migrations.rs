@@ -105,6 +105,10 @@ impl Workload for Migrations {
 
     async fn run(&self, session: &mut Session, operation: Operation) -> Result<()> {
         let Some(table) = nth_table(session, operation.table) else { return Ok(()) };
+        // Edge nodes would not copy the new table.
+        if operation.change == Change::Swap && session.world.plan.edges.copies(table.name) {
+            return Ok(());
+        }
         if matches!(operation.change, Change::Index | Change::ConcurrentIndex) {
             table.verify_index(session).await?;
         }

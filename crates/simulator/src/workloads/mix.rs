@@ -1,5 +1,7 @@
 //! Which workloads a seed runs, and each client's steps.
 
+mod edges;
+
 use super::{
     AnyWorkload, CROSSERS, Erased, Kind, OWNERS, Table, UPTIME, Workload, bank::Bank,
     features::CHECKERS, migrations::Migrations, ranges::Ranges,
@@ -129,7 +131,7 @@ impl Mix {
         for _ in 0..pace.clients {
             let steps = steps(workload, dice, self.clients.len(), pace);
             let (workload, prepares) = (name.to_owned(), dice.chance(50));
-            self.clients.push(Client { workload, prepares, uses_proxy: false, steps });
+            self.clients.push(Client { workload, prepares, uses_proxy: false, edge: None, steps });
         }
     }
 }

@@ -21,6 +21,7 @@
 //! | `feeds.rs` | A slot's stream is the history, at the same positions from every node. A subscription applies each transaction once. |
 //! | `expiry.rs` | Every expired row goes, and none whose life was extended. |
 //! | `vectors.rs` | A vector index has each row of a snapshot once, and no other. |
+//! | `shops.rs` | A sale at an edge node needs no link, and counts exactly once. Only seeds with edge nodes have it. |
 //! | `uptime.rs` | Behind the proxy, clients on disjoint rows get no error while a majority lives. It has seeds of its own. |
 //!
 //! These work on the tables of the others, and must change none of their answers:
@@ -60,6 +61,7 @@ mod ranges;
 mod registers;
 pub mod restore;
 mod sequences;
+mod shops;
 mod snapshots;
 mod table;
 mod uptime;
@@ -177,6 +179,9 @@ const OWNERS: &[Kind] = &[
 ];
 
 const UPTIME: Kind = Kind::of::<uptime::Uptime>();
+
+/// Those with clients at edge nodes.
+const AT_EDGES: &[Kind] = &[Kind::of::<features::copied::Copied>(), Kind::of::<shops::Shops>()];
 
 /// Those that work on the others' tables, and in how many of a hundred seeds.
 const CROSSERS: &[(u64, Kind)] = &[
@@ -306,12 +311,17 @@ pub fn rank(name: &str) -> Option<usize> {
     features::CHECKERS.iter().position(|(_, kind)| kind.name == name)
 }
 
+pub fn needs_edges(name: &str) -> bool {
+    AT_EDGES.iter().any(|kind| kind.name == name)
+}
+
 pub fn load(name: &str, config: &Value) -> anyhow::Result<Box<dyn AnyWorkload>> {
     let crossers = CROSSERS.iter().map(|(_, kind)| kind);
     let checkers = features::CHECKERS.iter().map(|(_, kind)| kind);
     let kind = OWNERS
         .iter()
         .chain([&UPTIME])
+        .chain(AT_EDGES)
         .chain(crossers)
         .chain(checkers)
         .find(|kind| kind.name == name);

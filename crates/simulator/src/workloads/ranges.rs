@@ -117,6 +117,10 @@ impl Workload for Ranges {
             }
             Operation::Rule { table, part, rule, lasts_ms } => {
                 let Some(table) = nth_table(session, table) else { return Ok(()) };
+                // It would take the table away from the edge nodes.
+                if rule.starts_with(NONVOTERS) && session.world.plan.edges.copies(table.name) {
+                    return Ok(());
+                }
                 // The partitions inherit it.
                 let leaf = if part == 0 { table.name.to_owned() } else { table.leaf(part) };
                 let set = session.run(&format!("ALTER TABLE {leaf} SET ({rule})")).await;

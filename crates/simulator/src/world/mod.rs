@@ -63,6 +63,8 @@ pub struct World {
     pub disks_lost: Cell<usize>,
     /// The last one that has begun.
     pub long_hold: Cell<Hold>,
+    /// A seed's edge nodes, once they have their tables.
+    pub ready_edges: RefCell<Vec<&'static Machine>>,
     /// For each probe: its count, and the machine that has raised it last.
     probes: RefCell<[(u64, usize); CodeProbe::ALL.len()]>,
     machines: RefCell<Vec<&'static Machine>>,
@@ -97,6 +99,7 @@ impl World {
             admits_clients: Cell::new(true),
             disks_lost: Cell::new(0),
             long_hold: Cell::default(),
+            ready_edges: RefCell::default(),
             probes: RefCell::new([(0, 0); _]),
             machines: RefCell::default(),
             addresses_given: Cell::new(0),
@@ -230,6 +233,15 @@ impl World {
     pub fn machine(&self, nth: usize) -> &'static Machine {
         let machines = self.machines();
         machines[nth % machines.len()]
+    }
+
+    pub fn edges(&self) -> Vec<&'static Machine> {
+        self.ready_edges.borrow().clone()
+    }
+
+    /// `None` until the edge nodes have their tables.
+    pub fn edge(&self, nth: usize) -> Option<&'static Machine> {
+        self.ready_edges.borrow().get(nth).copied()
     }
 
     /// It may have left the cluster.

@@ -40,6 +40,8 @@ pub struct Process {
     /// Cancelled when the process is killed, or ends itself.
     pub ended: CancellationToken,
     pub endpoint: Arc<Endpoint>,
+    /// Its `--join`.
+    pub join: Vec<String>,
     serving: OnceLock<Serving>,
 }
 
@@ -92,8 +94,9 @@ impl Process {
             raft: Tuning { log_entries_max: plan.log_entries_max, ..Tuning::default() },
             ..Config::default()
         };
+        let join = config.join.clone();
         let process: &Self =
-            Box::leak(Box::new(Self { runtime, ended, endpoint, serving: OnceLock::new() }));
+            Box::leak(Box::new(Self { runtime, ended, endpoint, join, serving: OnceLock::new() }));
         host.process.get_or_init(|| process);
         process.runtime.handle().spawn(async move {
             if let Err(error) = process.serve(parts, config).await

@@ -36,7 +36,7 @@ impl Proxy {
                 spawn_local(carry(world, dial));
             }
         });
-        let indexes = 0..world.plan.nodes + NEWCOMERS_MAX;
+        let indexes = 0..world.plan.nodes + world.plan.edges.nodes + NEWCOMERS_MAX;
         let proxy = wire::proxy::Proxy::new(ProxyConfig {
             failover_timeout: FAILOVER_TIMEOUT,
             dialer: Some(Arc::new(move |_, port| Box::pin(dial(dials.clone(), port.into())))),
@@ -73,6 +73,9 @@ async fn dial(
 /// Carries one connection until either end has closed it.
 async fn carry(world: &'static World, (index, caller): Dial) {
     let Some(machine) = world.all_machines().get(index).copied() else { return };
+    if machine.is_edge.get() {
+        return;
+    }
     await_reachable(world, machine).await;
     let Some(process) = machine.process() else { return };
     let (Some(node), (own, callers)) = (process.connect(), tokio::io::duplex(SOCKET_BYTES)) else {

@@ -12,6 +12,8 @@ fn features_and_drills_find_planted_bugs() {
         (ALL, "StallsAreNotReported", "expiry is stalled, but"),
         (ALL, "DeletesNeedRoom", "53100 without a write that needs room"),
         ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
+        ("edge_stays_away", "EdgesMissOldDeletions", "in rule 16"),
+        ("edge_stays_away", "EdgesForgetTheirReaders", "does not answer from its copy"),
         ("replaced_large_value", "ReplacedValuesStay", "is left over"),
         ("trigger_of_a_provisional_write", "MergesFireTriggers", "to the total"),
         ("holder_misses_a_failover", "LockHorizonStays", "in rule 3"),

@@ -113,7 +113,7 @@ async fn replace(session: &mut Session, table: usize, row: usize, number: u64) -
     session.query(&update, &[*id]).await.map(drop)
 }
 
-async fn check(session: &mut Session, table: &Table) -> Result<()> {
+pub(super) async fn check(session: &mut Session, table: &Table) -> Result<()> {
     let (name, wanted) = (table.name, value("split_part(bulk, ':', 1)::bigint"));
     let torn = format!("SELECT id, bulk FROM {name} WHERE bulk IS DISTINCT FROM {wanted}");
     let torn = session.run(&torn).await?.rows;

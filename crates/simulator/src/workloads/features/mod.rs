@@ -9,12 +9,14 @@
 //! | `vector_indexed.rs` | A search for all rows gives those of its snapshot. |
 //! | `large.rs` | A value outside its row, and a large object, are read whole. `inspect` finds no chunk missing or left over. |
 //! | `cloned.rs` | A copy of the database has the table's rows and indexes, and its rows expire. |
+//! | `copied.rs` | An edge node reads its copy without its link, and the copy comes to equal the table. The seed's [plan](crate::edges::EdgePlan) names those tables. |
 //! | `published.rs` | Each change of a stream applies to the rows before it, and all add up to the table. |
 //! | `subscribed.rs` | A subscriber comes to have the same rows. |
 //!
 //! Prepared transactions need none: the session commits through them, and the table's workload checks the outcome.
 
 mod cloned;
+pub(super) mod copied;
 mod expiring;
 pub(super) mod large;
 pub(super) mod published;
