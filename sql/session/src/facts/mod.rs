@@ -284,6 +284,7 @@ impl SessionFacts for Facts {
 
 impl NotifyChannels for Facts {
     fn notify(&self, channel: &str, payload: &str) -> expr::Result<()> {
+        self.core.refuse_on_standby("NOTIFY")?;
         self.core.pending.lock().notify(channel, payload)
     }
 

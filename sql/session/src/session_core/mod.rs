@@ -25,7 +25,7 @@ use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
 use sql_base::memory::Kept;
-use sql_error::{Notice, SqlError, SqlResult};
+use sql_error::{Notice, SqlError, SqlResult, sqlstate};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -253,6 +253,15 @@ impl SessionCore {
 
     pub fn effective(&self) -> Arc<Effective> {
         self.settings.lock().effective().clone()
+    }
+
+    /// For a command that a read-only transaction may run, but not on a standby cluster.
+    pub(crate) fn refuse_on_standby(&self, command: &str) -> SqlResult<()> {
+        if !self.effective().is_standby {
+            return Ok(());
+        }
+        let message = format!("cannot execute {command} during recovery");
+        Err(SqlError::new(sqlstate::READ_ONLY_SQL_TRANSACTION, message))
     }
 
     pub fn notice(&self, notice: Notice) {

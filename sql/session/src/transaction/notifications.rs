@@ -105,19 +105,20 @@ async fn prepare_listening(session: &mut Session, channel: &str) -> SqlResult<()
 }
 
 fn note_command(txn: &Transaction, core: &SessionCore, plan: &Plan) -> SqlResult<&'static str> {
-    let mut pending = core.pending.lock();
     match plan {
         Plan::Listen(channel) => {
-            pending.listen(channel);
+            core.refuse_on_standby("LISTEN")?;
+            core.pending.lock().listen(channel);
             Ok("LISTEN")
         }
         Plan::Unlisten(channel) => {
-            pending.unlisten(channel.as_deref());
+            core.pending.lock().unlisten(channel.as_deref());
             Ok("UNLISTEN")
         }
         Plan::Notify { channel, payload } => {
+            core.refuse_on_standby("NOTIFY")?;
             txn.refuse_provisional()?;
-            pending.notify(channel, payload)?;
+            core.pending.lock().notify(channel, payload)?;
             Ok("NOTIFY")
         }
         _ => Err(SqlError::internal("no command for notifications")),

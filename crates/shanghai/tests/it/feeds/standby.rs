@@ -94,9 +94,13 @@ fn a_standby_refuses_writes_and_says_what_it_is() {
         "begin read write; delete from log; commit",
         "set default_transaction_read_only = off; create table t ()",
         "select nextval('orders_id_seq')",
+        "listen news",
+        "notify news",
+        "select pg_notify('news', '')",
     ] {
         refused(&standby, sql, "25006");
     }
+    run(&standby, "unlisten *");
     refused(&standby, &create_slot("s"), "0A000");
     let what = "select pg_is_in_recovery(), current_setting('in_hot_standby'), current_setting('transaction_read_only')";
     assert_eq!([run(&primary, what), run(&standby, what)], ["f|off|off", "t|on|on"]);
