@@ -82,6 +82,11 @@ impl StandbyService for Standbys {
                 audit("promoted the cluster");
                 time(taken)
             }
+            StandbyCall::EndRecovery => {
+                promotion::end_recovery(server).await?;
+                audit("promoted the cluster");
+                Datum::Bool(true)
+            }
             StandbyCall::SwitchOver => {
                 let taken = switch::switch_over(server).await?;
                 audit("switched over to this cluster");

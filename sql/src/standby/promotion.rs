@@ -47,6 +47,18 @@ pub(super) async fn promote(server: &Server, job: Option<u64>) -> SqlResult<Opti
     Ok(state.replay_time())
 }
 
+/// `pg_promote`. Failover tools call it on any server in recovery, so it never lifts a fence.
+pub(super) async fn end_recovery(server: &Server) -> SqlResult<()> {
+    match State::read(server).await? {
+        State::Standby(following) => promote(server, Some(following.job)).await.map(drop),
+        State::Primary(_) => Err(refusal("recovery is not in progress")),
+        State::Fencing { .. } | State::Fenced { .. } => {
+            Err(refusal("this cluster is fenced, and its successor may be a primary")
+                .with_hint("If the successor is gone for good, call shanghai.standby_promote()."))
+        }
+    }
+}
+
 /// Returns what must change in the catalog, which it has locked.
 async fn void_cached_numbers(server: &Server, txn: &dyn KvTransaction) -> SqlResult<Records> {
     let wait = WaitPolicy::Wait(None);

@@ -171,6 +171,8 @@ pub enum StandbyCall<'a> {
         discards_writes: bool,
     },
     Promote,
+    /// `pg_promote`.
+    EndRecovery,
     SwitchOver,
     /// With the id of the standby's cluster.
     Forget(&'a str),

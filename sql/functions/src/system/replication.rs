@@ -1,6 +1,6 @@
 //! The functions of logical replication (manual, 9.28.6), of standby clusters and of edge nodes. The session carries them out.
 
-use crate::args::{int8, interval, oid, text};
+use crate::args::{int4, int8, interval, oid, text};
 use datum::Datum;
 use expr::registry::Registry;
 use expr::session_facts::StandbyCall;
@@ -66,6 +66,14 @@ fn register_standbys(r: &mut Registry) {
         },
     );
     r.strict("standby_promote() timestamptz", |_, call| standby(StandbyCall::Promote, call));
+    // A promotion is one transaction, so the call always waits for it.
+    r.strict("pg_promote(wait bool=true, wait_seconds int4=60) bool", |args, call| {
+        if int4(args, 1)? <= 0 {
+            let message = "\"wait_seconds\" must not be negative or zero";
+            return Err(SqlError::new(sqlstate::NUMERIC_VALUE_OUT_OF_RANGE, message));
+        }
+        standby(StandbyCall::EndRecovery, call)
+    });
     r.strict("standby_switch_over() timestamptz", |_, call| standby(StandbyCall::SwitchOver, call));
     r.strict("standby_forget(text) void", |args, call| {
         standby(StandbyCall::Forget(text(args, 0)?), call)

@@ -187,7 +187,9 @@ fn a_standby_without_its_hold_says_so_and_can_still_be_promoted() {
     reaches(&standby, "select status from shanghai.standby_status()", "lost");
     until_health(&nodes[1], "standby_lost");
     assert!(nodes[1].metric("shanghai_standby_lag_seconds") > 0.0);
-    run(&standby, "select shanghai.standby_promote()");
+    refused(&standby, "select pg_promote(true, 0)", "22003");
+    assert_eq!(run(&standby, "select pg_promote()"), "t");
+    refused(&standby, "select pg_promote(wait => false)", "recovery is not in progress");
     run(&standby, TRANSFER);
 }
 
@@ -206,6 +208,7 @@ fn a_planned_switch_there_and_back_loses_nothing() {
         run(&standby, "select shanghai.standby_switch_over()");
         let answer = open.query("commit").unwrap();
         assert!(answer.iter().any(|line| line.starts_with("ERROR")), "{answer:?}");
+        refused(&primary, "select pg_promote()", "is fenced");
         refused(&primary, add, "25006");
         std::mem::swap(&mut primary, &mut standby);
         assert_eq!(run(&primary, "select count(*) from orders"), round.to_string());
