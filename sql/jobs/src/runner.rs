@@ -6,6 +6,7 @@ use crate::host::JobHost;
 use crate::job::{Job, Status};
 use crate::run::{Kinds, Run};
 use crate::store;
+use crate::task::Task;
 use async_trait::async_trait;
 use core_domain::services::{Blocker, Service, Subject, Tracker};
 use core_domain::{KvTransaction, NodeId};
@@ -18,6 +19,10 @@ use tokio::task::{AbortHandle, JoinSet};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 pub const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// For a job that [is urgent](is_urgent). The timeout applies only while the job's node answers no heartbeat of this one, so a
+/// node that is merely busy keeps its job.
+const URGENT_POLL_INTERVAL: Duration = Duration::from_millis(500);
+const URGENT_TAKEOVER_TIMEOUT: Duration = Duration::from_millis(1400);
 
 #[derive(Default)]
 struct Runner {
@@ -27,6 +32,8 @@ struct Runner {
     silences: HashMap<u64, ((u64, u64), Instant)>,
     /// For each job that this node has tried to claim: its count of heartbeats then. A second try before the next one is a failure.
     claims: HashMap<u64, (u64, Tracker)>,
+    /// As of the last round that has read the jobs.
+    has_urgent_job: bool,
 }
 
 /// Creates jobs when they are due. The runner calls it once in each round.
@@ -57,8 +64,9 @@ pub async fn run_jobs<H: JobHost>(
         });
         let wake = server.jobs().wake.clone();
         drop(server);
+        let pause_max = if runner.has_urgent_job { URGENT_POLL_INTERVAL } else { POLL_INTERVAL };
         tokio::select! {
-            () = tokio::time::sleep(pause.unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL)) => {}
+            () = tokio::time::sleep(pause.unwrap_or(pause_max).min(pause_max)) => {}
             () = wake.notified() => {}
             Some(_) = runner.tasks.join_next() => {}
         }
@@ -80,7 +88,9 @@ impl Runner {
         self.claims.retain(|id, (heartbeats, _)| {
             active.iter().any(|job| job.id == *id && job.heartbeats == *heartbeats)
         });
-        for job in self.claimable(&active, server.node(), Instant::now()) {
+        self.has_urgent_job = active.iter().any(is_urgent);
+        let is_heard = |node: NodeId| server.kv().hears(node);
+        for job in self.claimable(&active, server.node(), Instant::now(), is_heard) {
             if server.jobs().attached.lock().contains(&job.id) {
                 continue;
             }
@@ -101,7 +111,13 @@ impl Runner {
         Ok(pause)
     }
 
-    fn claimable<'a>(&mut self, active: &'a [Job], here: NodeId, now: Instant) -> Vec<&'a Job> {
+    fn claimable<'a>(
+        &mut self,
+        active: &'a [Job],
+        here: NodeId,
+        now: Instant,
+        is_heard: impl Fn(NodeId) -> bool,
+    ) -> Vec<&'a Job> {
         let (mut queues, mut claimable) = (HashSet::new(), Vec::new());
         let before = std::mem::take(&mut self.silences);
         for job in active {
@@ -116,7 +132,9 @@ impl Runner {
                 .filter(|(last, _)| *last == signs)
                 .map_or(now, |(_, since)| *since);
             self.silences.insert(job.id, (signs, since));
-            if job.node == here || now - since >= TAKEOVER_TIMEOUT {
+            let is_orphaned = is_urgent(job) && !is_heard(job.node);
+            let timeout = if is_orphaned { URGENT_TAKEOVER_TIMEOUT } else { TAKEOVER_TIMEOUT };
+            if job.node == here || now - since >= timeout {
                 claimable.push(job);
             }
         }
@@ -124,17 +142,21 @@ impl Runner {
     }
 }
 
+/// A standby's lag grows while its job has no node.
+fn is_urgent(job: &Job) -> bool {
+    matches!(job.task, Task::Standby(_))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::job::Progress;
-    use crate::task::{BackupTask, Task};
+    use crate::task::{BackupTask, StandbyTask};
 
-    #[test]
-    fn only_the_first_job_of_a_queue_is_taken_over_and_only_after_silence() {
-        let backup = |id, url: &str| Job {
+    fn job(id: u64, task: Task) -> Job {
+        Job {
             id,
-            task: Task::Backup(BackupTask::new(url.into(), false)),
+            task,
             description: String::new(),
             role: None,
             status: Status::Pending,
@@ -146,13 +168,34 @@ mod tests {
             created: 0,
             finished: None,
             warnings: Vec::new(),
-        };
+        }
+    }
+
+    fn backup(id: u64, url: &str) -> Job {
+        job(id, Task::Backup(BackupTask::new(url.into(), false)))
+    }
+
+    fn ids(jobs: Vec<&Job>) -> Vec<u64> {
+        jobs.into_iter().map(|job| job.id).collect()
+    }
+
+    #[test]
+    fn only_the_first_job_of_a_queue_is_taken_over_and_only_after_silence() {
         let (mut jobs, began) = ([backup(1, "a"), backup(2, "a"), backup(3, "b")], Instant::now());
-        let ids = |jobs: Vec<&Job>| jobs.iter().map(|job| job.id).collect::<Vec<_>>();
-        assert_eq!(ids(Runner::default().claimable(&jobs, NodeId(1), began)), [1, 3]);
+        assert_eq!(ids(Runner::default().claimable(&jobs, NodeId(1), began, |_| true)), [1, 3]);
         let mut other = Runner::default();
-        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began)), [0; 0]);
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began, |_| true)), [0; 0]);
         jobs[2].heartbeats += 1;
-        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began + TAKEOVER_TIMEOUT)), [1]);
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began + TAKEOVER_TIMEOUT, |_| true)), [1]);
+    }
+
+    #[test]
+    fn a_standby_job_is_taken_over_early_only_from_a_silent_node() {
+        let jobs = [backup(1, "a"), job(2, Task::Standby(StandbyTask {}))];
+        let (mut other, began) = (Runner::default(), Instant::now());
+        let soon = began + URGENT_TAKEOVER_TIMEOUT;
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), began, |_| false)), [0; 0]);
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), soon, |_| true)), [0; 0]);
+        assert_eq!(ids(other.claimable(&jobs, NodeId(2), soon, |_| false)), [2]);
     }
 }
