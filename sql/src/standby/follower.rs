@@ -37,7 +37,8 @@ pub(crate) struct StandbyJob;
 #[async_trait]
 impl JobKind<Server, StandbyTask> for StandbyJob {
     async fn carry_out(&self, _: StandbyTask, run: &Arc<Run<Server>>) -> SqlResult<()> {
-        let (server, mut link) = (&*run.server, None);
+        // The first attempt after a failure is prompt and hurried, because another node of the primary can probably answer.
+        let (server, mut link, mut failures) = (&*run.server, None, 0_u64);
         loop {
             let following = match State::read(server).await {
                 Ok(State::Standby(following)) if following.job == run.id => following,
@@ -49,7 +50,8 @@ impl JobKind<Server, StandbyTask> for StandbyJob {
                     continue;
                 }
             };
-            let outcome = run.tracker.attempt(round(run, &mut link, &following)).await;
+            let outcome = run.tracker.attempt(round(run, &mut link, &following, failures <= 1)).await;
+            failures = if outcome.is_ok() { 0 } else { failures + 1 };
             match outcome {
                 Ok(true) => tokio::time::sleep(INTERVAL).await,
                 Ok(false) => {}
@@ -58,7 +60,9 @@ impl JobKind<Server, StandbyTask> for StandbyJob {
                     if let Err(error) = note_failure(server, &following, &error).await {
                         tracing::debug!(target: "sql::standby", %error, "failed to record a failure");
                     }
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                    if failures > 1 {
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
                 }
             }
         }
@@ -100,18 +104,20 @@ async fn round(
     run: &Run<Server>,
     link: &mut Option<Link>,
     following: &Following,
+    is_hurried: bool,
 ) -> SqlResult<bool> {
     let mut open = match link.take() {
         Some(open) => open,
-        None => connect(&run.server, following).await?,
+        None => connect(&run.server, following, is_hurried).await?,
     };
     let has_caught_up = step(&run.server, &mut open, following, &run.tracker).await?;
     *link = Some(open);
     Ok(has_caught_up)
 }
 
-pub(super) async fn connect(server: &Server, following: &Following) -> SqlResult<Link> {
-    Link::connect(server, &following.connection.0, Some(following.primary.clone())).await
+pub(super) async fn connect(server: &Server, following: &Following, is_hurried: bool) -> SqlResult<Link> {
+    let primary = Some(following.primary.clone());
+    Link::connect(server, &following.connection.0, primary, is_hurried).await
 }
 
 async fn apply_interval(

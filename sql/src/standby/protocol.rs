@@ -18,6 +18,16 @@ use std::time::Duration;
 
 /// After so long without a reply, the standby connects again.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Unless the connection string has its own. With these, TCP gives up on a host that has lost its power after three seconds,
+/// however long a live one takes to reply.
+const CONNECTION_DEFAULTS: [(&str, &str); 5] = [
+    ("application_name", "standby"),
+    ("user", "shanghai"),
+    ("keepalives_idle", "1"),
+    ("keepalives_interval", "1"),
+    ("tcp_user_timeout", "3000"),
+];
+const HURRIED_CONNECT_SECONDS: &str = "1";
 /// In one request.
 pub(super) const EXPORTS_MAX: usize = 64;
 
@@ -82,18 +92,26 @@ pub(super) struct Link {
 }
 
 impl Link {
+    /// If it `is_hurried`, it soon passes over a host that does not answer.
+    ///
     /// # Errors
     /// 42601 or 55000 for the connection string; class 08; the primary's.
     pub async fn connect(
         server: &Server,
         connection: &str,
         primary: Option<Identity>,
+        is_hurried: bool,
     ) -> SqlResult<Self> {
-        let info: ConnInfo = connection.parse()?;
+        let mut info: ConnInfo = connection.parse()?;
         if info.get("host").or(info.get("hostaddr")).is_none() {
             return Err(refusal("the connection string must name the primary's hosts"));
         }
-        let info = info.or("application_name", "standby").or("user", "shanghai");
+        for (name, value) in CONNECTION_DEFAULTS {
+            info = info.or(name, value);
+        }
+        if is_hurried {
+            info = info.or("connect_timeout", HURRIED_CONNECT_SECONDS);
+        }
         let client = Client::connect(&info, Mode::Sql, server.config.dialer.as_ref()).await?;
         let version = server.config.cluster_view.cluster_version().active();
         Ok(Self { client, standby: Identity::of(server).cluster, version, primary })

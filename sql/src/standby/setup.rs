@@ -25,7 +25,7 @@ pub(super) async fn follow(
     delay: Duration,
     discards_writes: bool,
 ) -> SqlResult<()> {
-    let mut link = Link::connect(server, connection, None).await?;
+    let mut link = Link::connect(server, connection, None, false).await?;
     let greeting: Greeting = link.call(Request::Hello).await?;
     check_settings(server, &greeting, delay)?;
     link.primary = Some(greeting.identity.clone());

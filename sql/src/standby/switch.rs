@@ -25,7 +25,7 @@ pub(super) async fn switch_over(server: &Server) -> SqlResult<Option<i64>> {
         State::Primary(Some(origin)) => return Ok(Some(origin.taken.time)),
         _ => return Err(refusal("this cluster is not a standby")),
     };
-    let mut link = follower::connect(server, &following).await?;
+    let mut link = follower::connect(server, &following, false).await?;
     let greeting: Greeting = link.call(Request::Hello).await?;
     apply_upto(server, &mut link, following.job, greeting.now).await?;
     let fence: Timestamp = link.call(Request::Fence).await?;
