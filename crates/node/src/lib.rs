@@ -20,6 +20,7 @@
 //! overload.rs      starts admission control
 //! placement.rs     brings the placement rules to the leaders
 //! catalog_copy.rs  the catalog on a node without the system range
+//! heard_role.rs    whether the cluster is read-only, across a restart
 //! range_checks.rs  replicas compare their contents
 //! key_usage.rs     which encryption keys the nodes' files need
 //! required_encryption.rs  whether a node may start without a key
@@ -39,6 +40,7 @@ mod components;
 mod config;
 pub mod decommission;
 mod edges;
+mod heard_role;
 pub mod identity;
 mod in_memory;
 #[cfg(test)]

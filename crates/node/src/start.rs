@@ -86,6 +86,7 @@ impl Components {
 
         kv.cluster_clock.settle().await;
         let server = startup.start_sql(&kv, &membership, &record, events);
+        crate::heard_role::recall(&server, &**kv.store.engine())?;
         catalog_copy::start(&server, kv.coordinator.clone(), kv.store.clone());
         startup.complete_membership(&server, &record).await?;
         startup.follow_settings(&server);

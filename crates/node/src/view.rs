@@ -5,7 +5,7 @@ use crate::range_checks::{CHECK_SERVICE, RangeChecker};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::{Handler, Membership, Transport};
-use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, record};
+use core_domain::{ClusterVersion, NodeId, RangeId, Timeline, Timestamp, record};
 use replication::{Replica, ReplicaRole, Store};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -160,6 +160,11 @@ impl sql::ClusterView for View {
 
     fn recovery(&self) -> u64 {
         self.recovery.load(Ordering::Acquire)
+    }
+
+    fn save_role(&self, is_read_only: bool, since: Timestamp) -> Result<(), String> {
+        crate::heard_role::save(&**self.store.engine(), is_read_only, since)
+            .map_err(|error| format!("{error:#}"))
     }
 
     async fn check_range(&self, leader: NodeId, range: RangeId) -> Result<RangeCheckInfo, String> {

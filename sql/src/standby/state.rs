@@ -126,10 +126,18 @@ impl State {
         let new = write_catalog(txn, &known, changed).await?;
         let since = self.commit(txn).await?;
         server.catalog.install(new, since);
-        server.read_only.hear(is_read_only, since);
+        let here = server.report_for_role(is_read_only, since);
         let question = Question::ReadOnly { is_read_only, since };
-        let (pending, unheard) = server.ask_all::<usize>(&question).await;
-        Ok((server.provisional_counts().0 + pending.iter().sum::<usize>(), unheard.nodes()))
+        let (mut pending, unheard) = server.ask_all::<usize>(&question).await;
+        let mut unheard = unheard.nodes();
+        match here {
+            Ok(count) => pending.push(count),
+            Err(error) => {
+                tracing::warn!(target: "sql::standby", %error, "failed to save the cluster's role");
+                unheard.push(server.config.node.0);
+            }
+        }
+        Ok((pending.iter().sum(), unheard))
     }
 
     /// The primary's time up to which this cluster has its data. A promotion keeps it.

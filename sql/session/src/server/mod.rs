@@ -254,6 +254,14 @@ pub trait ClusterView: Send + Sync {
         0
     }
 
+    /// Records on this node's disk that the cluster became read-only or writable at `since`. It blocks until that is durable.
+    ///
+    /// # Errors
+    /// Of the disk.
+    fn save_role(&self, _is_read_only: bool, _since: core_domain::Timestamp) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Has `leader` compare the replicas of `range`, which may take as long as reading them.
     ///
     /// # Errors

@@ -298,8 +298,7 @@ impl Server {
             }
             Question::RoomForCopies(spans) => encode(&self.lack_of_room(&spans)),
             Question::ReadOnly { is_read_only, since } => {
-                self.read_only.hear(is_read_only, since);
-                encode(&self.provisional_counts().0)
+                encode(&self.report_for_role(is_read_only, since)?)
             }
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),

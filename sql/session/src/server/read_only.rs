@@ -3,10 +3,13 @@
 //! Every commit of data proves that the cluster has been writable since its transaction began (rule 22). In a cluster that has
 //! never been read-only, a current catalog is that proof. Otherwise the node reads one key after the schema epoch has moved.
 //!
-//! Sessions go by what their node last heard. The catalog tells that too, so a node that starts while it is cut off knows it.
+//! Sessions go by what their node last heard. The catalog tells that too, but may be outdated on a node that starts while it is
+//! cut off. So a node also keeps on its disk each change that it is told of.
 
+use super::Server;
 use async_trait::async_trait;
 use catalog::Catalog;
+use core_domain::blocking::block_in_place;
 use core_domain::standby::{WriteGuard, read_only_key};
 use core_domain::{KvError, KvResult, KvStore, ReadWish, Timestamp, TxnId, record};
 use parking_lot::Mutex;
@@ -24,6 +27,8 @@ pub struct ReadOnlyGate {
     /// For the check before each statement. It is written while `heard_at` is locked.
     is_read_only: AtomicBool,
     heard_at: Mutex<Timestamp>,
+    /// Of the change on this node's disk. It is locked during the write, so an older change never replaces a newer one.
+    saved_at: Mutex<Timestamp>,
 }
 
 /// The state of the cluster from `since` until `at`. `at` is zero while nothing is known.
@@ -43,6 +48,7 @@ impl ReadOnlyGate {
             known: Mutex::default(),
             is_read_only: AtomicBool::new(false),
             heard_at: Mutex::default(),
+            saved_at: Mutex::default(),
         }
     }
 
@@ -52,9 +58,10 @@ impl ReadOnlyGate {
         self.is_read_only.load(Ordering::SeqCst)
     }
 
-    /// Takes note of a change that was committed at `since`.
-    pub fn hear(&self, is_read_only: bool, since: Timestamp) {
-        self.learn(Known { is_read_only, since, at: since });
+    /// Takes the change that an earlier process of this node has saved.
+    pub fn recall(&self, is_read_only: bool, since: Timestamp) {
+        *self.saved_at.lock() = since;
+        self.tell_sessions(is_read_only, since);
     }
 
     /// `catalog` was the newest at `at`.
@@ -69,6 +76,10 @@ impl ReadOnlyGate {
     pub(super) fn confirm_catalog(&self, at: Timestamp) {
         if !self.has_ever_closed.load(Ordering::SeqCst) {
             self.always_open_upto.fetch_max(at.0, Ordering::SeqCst);
+            // A recovery from a lost majority may have lost the change that this node has saved.
+            if self.is_closed() {
+                self.tell_sessions(false, at);
+            }
         }
     }
 
@@ -118,6 +129,25 @@ impl ReadOnlyGate {
         if has_changed && let Some(kv) = self.kv.upgrade() {
             kv.discard_early_ids();
         }
+    }
+}
+
+impl Server {
+    /// Durably takes note of a change that was committed at `since`, and then counts the provisional transactions that wait
+    /// here. If the cluster is read-only, this node acknowledges no more of them, even after a crash.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn report_for_role(&self, is_read_only: bool, since: Timestamp) -> Result<usize, String> {
+        self.read_only.learn(Known { is_read_only, since, at: since });
+        block_in_place(|| {
+            let mut saved_at = self.read_only.saved_at.lock();
+            if since > *saved_at {
+                self.config.cluster_view.save_role(is_read_only, since)?;
+                *saved_at = since;
+            }
+            Ok(self.provisional_counts().0)
+        })
     }
 }
 
