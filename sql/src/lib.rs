@@ -59,6 +59,6 @@ pub use sql_base::cpu::{release_worker, supervised};
 pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_error::{Notice, Severity, SqlError, SqlResult};
-pub use standby::status::{StandbyStatus, standby_status};
+pub use standby::status::{StandbyStatus, standby_position, standby_status};
 pub use system_tables::{EdgeInfo, EdgeState, KeyUsage, TlsInfo};
 pub use vectorized::column_cache::COLUMN_BYTES_DEFAULT;

@@ -119,6 +119,8 @@ listed_enum! {
         NewLeaderForgetsPushes,
         /// Recovery commits at the `min_commit` of the primary, whatever the other intents have (rule 1).
         RecoveryIgnoresSecondaries,
+        /// A standby commits the position of an interval in one transaction, and its rows in the next.
+        StandbysSplitIntervals,
         /// A slot from before RESTORE CLUSTER goes on reading a change log that no transaction writes.
         SlotSurvivesRestore,
         /// An update of a key to an equal value, such as 1.0 to 1.00, is logged without the old key.

@@ -11,6 +11,7 @@
 //! schedule.rs  what a seed stands for: a cluster, faults and clients
 //! workloads/   what clients do, and what they must see
 //! edges.rs     the start and the return of a seed's edge nodes
+//! standby/     a second cluster that follows the first
 //! rules/       checks the rules of the transaction core from inside
 //! faults/      what goes wrong
 //! session.rs   a client's connections
@@ -42,6 +43,7 @@ pub mod script;
 mod search;
 mod session;
 mod shrink;
+mod standby;
 mod timeline;
 mod workloads;
 mod world;

@@ -10,6 +10,7 @@ use crate::faults::{self, Fault, Intervention};
 use crate::inspect::{self, Finding, eventually};
 use crate::schedule::{Client, Schedule};
 use crate::session::{self, Error, Session, require};
+use crate::standby::Standby;
 use crate::timeline::{self, Failure, Log, now_ms};
 use crate::workloads::drills::{self, Drill};
 use crate::workloads::{self, AnyWorkload, Table, restore};
@@ -91,9 +92,14 @@ impl Run {
         let world = self.world;
         tokio::task::spawn_local(compact_in_turns(world));
         tokio::task::spawn_local(watch_disks(world));
+        let standby = self.schedule.standby.clone();
+        let standby = standby.map(|plan| Standby::found(world, plan, self.tables.clone()));
         eventually("formation", async || inspect::replicas_are_complete(world)).await;
         self.set_up().await;
         sleep_ms(SETUP_NEWS_MS).await;
+        if let Some(standby) = &standby {
+            standby.clone().begin().await;
+        }
         tracing::info!("the load begins");
         let injected = faults::inject(world, self.schedule.faults.clone());
         let late_edges = async {
@@ -107,7 +113,15 @@ impl Run {
         tracing::info!("the load and the faults have ended");
         self.recover().await;
         self.wind_down().await;
+        if let Some(standby) = &standby {
+            self.count("standby catches up", standby.verify().await);
+        }
         self.settle().await;
+        if let Some(standby) = &standby
+            && let Some(drill) = standby.end().await
+        {
+            self.count(&drill, true);
+        }
         for drill in &self.schedule.drills {
             if let Drill::RestoreCluster { nodes, crashes } = *drill {
                 self.restore_cluster(nodes, crashes).await;

@@ -6,6 +6,7 @@
 use crate::dice::Dice;
 use crate::edges::EdgePlan;
 use crate::faults::{self, Fault};
+use crate::standby::StandbyPlan;
 use crate::workloads::Mix;
 use crate::workloads::drills::Drill;
 use core_domain::limits::Limit;
@@ -19,6 +20,8 @@ pub struct Schedule {
     pub cluster: ClusterPlan,
     /// Each workload's configuration, by its name.
     pub workloads: BTreeMap<String, Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyPlan>,
     pub faults: Vec<TimedFault>,
     pub clients: Vec<Client>,
     #[serde(default)]
@@ -134,7 +137,12 @@ impl Schedule {
             faults::choose(&mut dice.fork("faults"), &cluster, &mix.wishes, duration_ms);
         faults::edges::add(&mut dice.fork("edge faults"), &cluster, duration_ms, &mut faults);
         let drills = Drill::choose(&mut dice.fork("drills"));
-        Self { cluster, workloads: mix.configs, faults, clients: mix.clients, drills }
+        // `uptime` promises no error only while no other reader meets its clients' rows.
+        let standby = StandbyPlan::choose(&mut dice.fork("standby cluster"), duration_ms)
+            .filter(|_| !cluster.starts_on_previous_release && !mix.wishes.keeps_majority)
+            // It would inherit placement rules that none of its nodes meets.
+            .filter(|_| cluster.edges.nodes == 0);
+        Self { cluster, workloads: mix.configs, standby, faults, clients: mix.clients, drills }
     }
 
     /// Three nodes without faults, and so many clients that never pause. It measures the simulator's speed.
@@ -143,6 +151,7 @@ impl Schedule {
         Self {
             cluster,
             workloads: mix.configs,
+            standby: None,
             faults: Vec::new(),
             clients: mix.clients,
             drills: Vec::new(),
@@ -151,6 +160,11 @@ impl Schedule {
 
     pub fn has_fault(&self, is_it: impl Fn(&Fault) -> bool) -> bool {
         self.faults.iter().any(|timed| is_it(&timed.fault))
+    }
+
+    /// A standby counts as the workload `standby`.
+    pub fn has_workload(&self, name: &str) -> bool {
+        self.workloads.contains_key(name) || (name == "standby" && self.standby.is_some())
     }
 
     pub fn step_count(&self) -> usize {

@@ -50,7 +50,7 @@ impl Search {
         let next_seed = || goes_on().then(|| seeds.lock().next()).flatten();
         child::side_by_side(self.jobs, || {
             while let Some(seed) = next_seed() {
-                let has = |name| Schedule::from_seed(seed).workloads.contains_key(name);
+                let has = |name| Schedule::from_seed(seed).has_workload(name);
                 if self.workload.as_deref().is_none_or(has) {
                     let report = self.run_seed(seed)?;
                     summary.lock().add(seed, report);

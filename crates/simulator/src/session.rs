@@ -186,7 +186,12 @@ impl Session {
 
     /// Later statements go to the `nth` machine, outside a transaction block and at `strong`.
     pub async fn use_machine(&mut self, nth: usize) -> Result<()> {
-        self.attach(self.world.machine(nth)).await?;
+        self.use_host(self.world.machine(nth)).await
+    }
+
+    /// The same for a machine that need not belong to the cluster.
+    pub async fn use_host(&mut self, machine: &Machine) -> Result<()> {
+        self.attach(machine).await?;
         self.set_consistency(ConsistencyLevel::Strong).await
     }
 
@@ -427,7 +432,9 @@ impl Session {
             Ok(answer) => tracing::debug!("c{client} < {} {:?}", answer.tag, answer.rows),
             Err(error) => tracing::debug!("c{client} < {error}"),
         }
+        // The causes are those of the first cluster.
         if let Err(Error::Sql(report)) = &received
+            && !host.is_standby.get()
             && let Some(cause) = attempt.missing_cause(report, &self.world.plan)
         {
             timeline::fail(

@@ -28,6 +28,7 @@ impl Shrinker {
         loop {
             let before = self.size();
             self.reduce(|it| it.drills.len(), |it, part| drop(it.drills.drain(part)))?;
+            self.reduce(|it| usize::from(it.standby.is_some()), |it, _| it.standby = None)?;
             self.reduce(|it| it.clients.len(), remove_clients)?;
             self.reduce(|it| it.faults.len(), |it, part| drop(it.faults.drain(part)))?;
             self.reduce(

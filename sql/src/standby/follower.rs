@@ -17,6 +17,7 @@ use crate::backups::tables_without;
 use async_trait::async_trait;
 use catalog::large_objects::Storage;
 use core_domain::dropped::{dropped_rows, kept_rows};
+use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::{ToBlocker, Tracker};
 use core_domain::standby::data_spans;
 use core_domain::{Key, Span};
@@ -50,7 +51,8 @@ impl JobKind<Server, StandbyTask> for StandbyJob {
                     continue;
                 }
             };
-            let outcome = run.tracker.attempt(round(run, &mut link, &following, failures <= 1)).await;
+            let outcome =
+                run.tracker.attempt(round(run, &mut link, &following, failures <= 1)).await;
             failures = if outcome.is_ok() { 0 } else { failures + 1 };
             match outcome {
                 Ok(true) => tokio::time::sleep(INTERVAL).await,
@@ -115,7 +117,11 @@ async fn round(
     Ok(has_caught_up)
 }
 
-pub(super) async fn connect(server: &Server, following: &Following, is_hurried: bool) -> SqlResult<Link> {
+pub(super) async fn connect(
+    server: &Server,
+    following: &Following,
+    is_hurried: bool,
+) -> SqlResult<Link> {
     let primary = Some(following.primary.clone());
     Link::connect(server, &following.connection.0, primary, is_hurried).await
 }
@@ -132,6 +138,11 @@ async fn apply_interval(
     if end.at <= after.at {
         return Ok(true);
     }
+    let mut from = following.clone();
+    if is_planted(PlantedBug::StandbysSplitIntervals) {
+        Batch::begin(server, end.at).await?.commit(&from, Position::Applied(end)).await?;
+        from.position = Position::Applied(end);
+    }
     let spans = [system_spans(), tables_without(dropped)].concat();
     let mut pages = Pages::new(spans, Some(after.at), end.at);
     let mut batch = Batch::begin(server, end.at).await?;
@@ -139,7 +150,7 @@ async fn apply_interval(
         batch.add(page).await?;
         tracker.begin_step();
     }
-    batch.commit(following, Position::Applied(end)).await?;
+    batch.commit(&from, Position::Applied(end)).await?;
     Ok(is_last)
 }
 

@@ -2,11 +2,11 @@
 
 use super::state::{Following, Position, State};
 use super::{Standbys, time};
-use core_domain::Span;
 use core_domain::history::decode_hold;
 use core_domain::services::Tracker;
-use core_domain::standby::standby_hold_key;
+use core_domain::standby::{standby_hold_key, state_key};
 use core_domain::time::cluster_micros;
+use core_domain::{KvTransaction, Span, Timestamp};
 use datum::{Datum, Interval};
 use session::Server;
 use sql_base::{Row, records};
@@ -29,6 +29,19 @@ pub struct StandbyStatus {
 /// As of a second ago. `None` on a primary.
 pub fn standby_status(server: &Server) -> Option<StandbyStatus> {
     Standbys::of(server).seen.lock().as_ref().and_then(status_of)
+}
+
+/// The primary's timestamp whose data the snapshot of `txn` has. `None` unless the cluster is a standby with a complete copy.
+///
+/// # Errors
+/// Those of the read.
+pub async fn standby_position(txn: &dyn KvTransaction) -> SqlResult<Option<Timestamp>> {
+    Ok(match records::read_record::<State>(txn, &state_key()).await? {
+        Some(State::Standby(Following { position: Position::Applied(moment), .. })) => {
+            Some(moment.at)
+        }
+        _ => None,
+    })
 }
 
 /// Keeps [`standby_status`] current. A writable cluster reads nothing.

@@ -8,6 +8,7 @@
 //! log.rs           what replicas apply                         ─┘   locks.rs       conflicting locks never overlap
 //!                                                                   timestamps.rs  the oracle and the schema epoch
 //! model.rs         the state of all these
+//! copies.rs        compares a standby's rows with it
 //! contention.rs    a workload that makes commits race
 //! ```
 //!
@@ -17,6 +18,7 @@
 mod answers;
 mod contention;
 mod coordinators;
+mod copies;
 mod locks;
 mod log;
 mod model;
@@ -25,6 +27,7 @@ mod reads;
 mod timestamps;
 
 pub use contention::Contention;
+pub use copies::first_difference;
 
 use crate::timeline;
 use crate::world::{DURABLE_WRITES, World};
@@ -37,6 +40,7 @@ struct Watch {
     first: Model,
     /// The machines of a second cluster, and its model.
     second: Option<(Vec<usize>, Model)>,
+    standby: Model,
 }
 
 thread_local! {
@@ -48,7 +52,12 @@ pub fn watch(world: &'static World) {
     if std::env::var_os("SHANGHAI_SIM_RULES").is_some_and(|value| value == "off") {
         return;
     }
-    WATCH.set(Some(Watch { world, first: Model::default(), second: None }));
+    WATCH.set(Some(Watch {
+        world,
+        first: Model::default(),
+        second: None,
+        standby: Model::default(),
+    }));
     replication::facts::APPLIED_ENTRIES.observe(|entry| check(|model| model.on_applied(entry)));
     replication::facts::UNLOGGED_WRITES.observe(hold_until_synced);
     DURABLE_WRITES.observe(|write| check(|model| model.apply(&write.descriptor, &write.ops)));
@@ -99,6 +108,7 @@ fn check(step: impl FnOnce(&mut Model) -> Checked) {
         }
         let model = match &mut watch.second {
             Some((machines, model)) if machines.contains(&machine) => model,
+            _ if watch.world.machine_by_index(machine).is_standby.get() => &mut watch.standby,
             _ => &mut watch.first,
         };
         if let Err(broken) = step(model) {

@@ -32,7 +32,7 @@ use crate::faults::accidents::{self, Undo};
 use crate::inspect;
 use crate::schedule::ClusterPlan;
 use crate::timeline::{self, Log};
-use crate::world::World;
+use crate::world::{Side, World};
 use core_domain::record::FORMAT;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -117,6 +117,19 @@ impl Site {
         let tiers = (!locality.is_empty()).then(|| locality.parse().expect("a valid locality"));
         machine.locality.replace(tiers.unwrap_or_default());
         Node::stopped(self.world, machine)
+    }
+
+    /// Starts a second cluster, whose first node makes it follow the running one. It does not wait for the first copy.
+    pub fn start_standby<const N: usize>(self) -> [&'static Node; N] {
+        let nodes = [""; N].map(|locality| self.prepare(locality));
+        for node in nodes {
+            self.world.assign_to_standby(self.world.machine_by_index(node.index()));
+            node.start();
+        }
+        nodes.iter().for_each(|node| node.wait_ready());
+        let (mut session, follow) = (nodes[0].session(), Side::Primary.follow_sql());
+        until(|| session.ask(&follow).map_err(|failure| failure.message));
+        nodes
     }
 
     /// Three founders without localities, each with a replica of every range.

@@ -22,6 +22,8 @@ pub struct Machine {
     pub is_edge: Cell<bool>,
     pub disk: RefCell<Arc<Disk>>,
     pub binary_version: Cell<u32>,
+    /// Its node belongs to a second cluster, which follows the first.
+    pub is_standby: Cell<bool>,
     pub wall_offset_ms: Cell<i64>,
     /// Faults under way that keep its process from running.
     pub pauses: Cell<u32>,
@@ -52,6 +54,7 @@ impl Machine {
             is_edge: Cell::new(false),
             disk: RefCell::new(Disk::empty()),
             binary_version: Cell::new(binary_version),
+            is_standby: Cell::new(false),
             wall_offset_ms: Cell::new(0),
             pauses: Cell::new(0),
             outages: Cell::new(0),

@@ -11,6 +11,7 @@
 //! network.rs    links, and packets on their way
 //! transport.rs  a process's connections and calls
 //! proxy.rs      the proxy, and its connections to the nodes
+//! sql_links.rs  the connections between a primary and its standby
 //! bucket.rs     the object store
 //! ```
 //!
@@ -22,12 +23,14 @@ mod machine;
 mod network;
 mod process;
 mod proxy;
+mod sql_links;
 mod transport;
 
 pub use disk::{DURABLE_WRITES, Disk};
 pub use machine::Machine;
 pub use process::{Process, Serving};
 pub use proxy::Proxy;
+pub use sql_links::{Side, SqlLinks};
 
 use crate::dice::Dice;
 use crate::schedule::ClusterPlan;
@@ -57,6 +60,7 @@ pub struct World {
     pub plan: ClusterPlan,
     pub network: Arc<Network>,
     pub bucket: Arc<Bucket>,
+    pub sql_links: SqlLinks,
     /// While it is false, the clients' connections are refused.
     pub admits_clients: Cell<bool>,
     /// Faults so far that have destroyed synced data on one machine.
@@ -96,6 +100,7 @@ impl World {
         let world: &Self = Box::leak(Box::new(Self {
             network: Network::new(dice.fork("network"), plan.latency_ms, plan.jitter_ms),
             bucket: Bucket::new(dice.fork("bucket")),
+            sql_links: SqlLinks::new(),
             admits_clients: Cell::new(true),
             disks_lost: Cell::new(0),
             long_hold: Cell::default(),
@@ -142,7 +147,9 @@ impl World {
     fn note_probes(&self, machine: &Machine) {
         for (probe, last) in CodeProbe::ALL.iter().zip(&mut *self.probes.borrow_mut()) {
             if probe.count() != last.0 {
-                *last = (probe.count(), machine.index);
+                // The first cluster's faults must not hit the standby.
+                let index = if machine.is_standby.get() { last.1 } else { machine.index };
+                *last = (probe.count(), index);
             }
         }
     }
@@ -225,7 +232,9 @@ impl World {
 
     /// Those that belong to the cluster, whether or not they run.
     pub fn machines(&self) -> Vec<&'static Machine> {
-        let is_member = |machine: &&Machine| !machine.is_retired.get() && !machine.is_edge.get();
+        let is_member = |machine: &&Machine| {
+            !machine.is_retired.get() && !machine.is_edge.get() && !machine.is_standby.get()
+        };
         self.machines.borrow().iter().copied().filter(is_member).collect()
     }
 
@@ -250,10 +259,10 @@ impl World {
     }
 
     /// The `--join` of a process that starts now.
-    fn join_list(&self, is_edge: bool) -> Vec<String> {
-        let addresses: Vec<String> =
-            self.machines().iter().map(|machine| machine.address()).collect();
-        if addresses.len() > 1 || is_edge { addresses } else { Vec::new() }
+    fn join_list(&self, own: &Machine) -> Vec<String> {
+        let machines = if own.is_standby.get() { self.standby_machines() } else { self.machines() };
+        let addresses: Vec<String> = machines.iter().map(|machine| machine.address()).collect();
+        if addresses.len() > 1 || own.is_edge.get() { addresses } else { Vec::new() }
     }
 }
 

@@ -6,6 +6,7 @@ use super::World;
 use super::bucket::Bucket;
 use super::disk::Disk;
 use super::machine::Machine;
+use super::sql_links::{self, Dials};
 use super::transport::{Endpoint, SimulatedTransport};
 use crate::dice::Dice;
 use crate::timeline;
@@ -78,6 +79,7 @@ impl Process {
         let host = Arc::new(SimulatedHost {
             disk,
             bucket: world.bucket.clone(),
+            dials: world.sql_links.dials.clone(),
             process: OnceLock::new(),
         });
         let parts = Parts {
@@ -87,7 +89,7 @@ impl Process {
             host: host.clone(),
         };
         let config = Config {
-            join: world.join_list(machine.is_edge.get()),
+            join: world.join_list(machine),
             is_edge: machine.is_edge.get(),
             locality: machine.locality.borrow().clone(),
             binary_version: binary,
@@ -199,6 +201,7 @@ impl Scheduler for Delays {
 struct SimulatedHost {
     disk: Arc<Disk>,
     bucket: Arc<Bucket>,
+    dials: Dials,
     process: OnceLock<&'static Process>,
 }
 
@@ -223,10 +226,13 @@ impl Host for SimulatedHost {
         Some(self.bucket.clone())
     }
 
-    /// Every publisher is the node itself.
+    /// Every publisher is the node itself. Only a standby dials another cluster.
     fn dialer(&self) -> Option<sql::Dialer> {
-        let process = *self.process.get()?;
-        Some(Arc::new(move |_, _| {
+        let (process, dials) = (*self.process.get()?, self.dials.clone());
+        Some(Arc::new(move |host: &str, _| {
+            if let Some(dialing) = sql_links::dial(&dials, process, host) {
+                return dialing;
+            }
             let socket = process.connect().map(|own| Box::new(own) as Box<dyn pgstream::Socket>);
             Box::pin(std::future::ready(socket.ok_or(io::ErrorKind::ConnectionRefused.into())))
         }))

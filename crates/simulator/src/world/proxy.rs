@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use wire::proxy::ProxyConfig;
 
-const SOCKET_BYTES: usize = 64 << 10;
+pub(super) const SOCKET_BYTES: usize = 64 << 10;
 /// Machines that may join during a run.
 const NEWCOMERS_MAX: usize = 2;
 /// Below the time after which a client reports a hang.
@@ -72,10 +72,8 @@ async fn dial(
 
 /// Carries one connection until either end has closed it.
 async fn carry(world: &'static World, (index, caller): Dial) {
-    let Some(machine) = world.all_machines().get(index).copied() else { return };
-    if machine.is_edge.get() {
-        return;
-    }
+    let known = world.all_machines().into_iter().filter(|it| !it.is_standby.get() && !it.is_edge.get()).nth(index);
+    let Some(machine) = known else { return };
     await_reachable(world, machine).await;
     let Some(process) = machine.process() else { return };
     let (Some(node), (own, callers)) = (process.connect(), tokio::io::duplex(SOCKET_BYTES)) else {
@@ -95,7 +93,7 @@ async fn carry(world: &'static World, (index, caller): Dial) {
     await_reachable(world, machine).await;
 }
 
-async fn pass(
+pub(super) async fn pass(
     world: &World,
     mut from: impl AsyncRead + Unpin,
     to: &mut (impl AsyncWrite + Unpin),

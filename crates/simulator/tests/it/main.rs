@@ -10,6 +10,7 @@ mod regions;
 mod repairs;
 mod rules;
 mod seeds;
+mod standby;
 mod table_locks;
 
 use simulator::script::{Node, until};

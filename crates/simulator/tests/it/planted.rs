@@ -14,6 +14,7 @@ fn features_and_drills_find_planted_bugs() {
         ("abandoned_copy", "DeadWritersVersionsStay", "has uncommitted versions"),
         ("edge_stays_away", "EdgesMissOldDeletions", "in rule 16"),
         ("edge_stays_away", "EdgesForgetTheirReaders", "does not answer from its copy"),
+        ("standby_follows_and_switches", "StandbysSplitIntervals", "on the standby, but was"),
         ("replaced_large_value", "ReplacedValuesStay", "is left over"),
         ("trigger_of_a_provisional_write", "MergesFireTriggers", "to the total"),
         ("holder_misses_a_failover", "LockHorizonStays", "in rule 3"),

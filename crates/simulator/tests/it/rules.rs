@@ -16,6 +16,7 @@ fn contention_alone() -> tempfile::NamedTempFile {
     schedule["workloads"].as_object_mut().unwrap().retain(|name, _| name == "contention");
     schedule["clients"].as_array_mut().unwrap().retain(|client| client["workload"] == "contention");
     (schedule["faults"], schedule["drills"]) = (json!([]), json!([]));
+    schedule["standby"] = Value::Null;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, schedule.to_string()).unwrap();
     file
