@@ -33,6 +33,7 @@ import schema
 import sequences
 import shop
 import size
+import standby
 import sysbench
 import three_nodes
 import tls
@@ -115,6 +116,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "cold": cold.run,
     "large": large.run,
     "backup": backup.run,
+    "standby": standby.run,
     "scale": scale_out.run,
     "migrations": migrations.run,
     # A split by load would count as an election.
