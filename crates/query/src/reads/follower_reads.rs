@@ -16,7 +16,7 @@ use crate::reads::closing::{CLOSE_WAIT_MAX, ClosedTimestamps, PAUSE};
 use crate::reads::point_read::no_version;
 use crate::routing::sender::RangeSender;
 use crate::timestamp::oracle_client::OracleClient;
-use core_domain::edge::{Edge, LinkState};
+use core_domain::edge::Edge;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{
     ConsistencyLevel, Key, KvError, KvResult, NodeId, Overlay, PointRead, RangeId, ReadWish, Span,
@@ -273,7 +273,7 @@ impl FollowerReads {
     /// The same on an edge node. After a miss, its writers do not wait for a while.
     async fn seek_own_cut(&self, edge: &dyn Edge, at: Timestamp) -> bool {
         let missed = self.own_missed.lock().get(&SYSTEM_RANGE).copied();
-        if edge.link() == LinkState::CutOff || missed.is_some_and(|at| at.elapsed() < SILENCE) {
+        if !edge.is_connected() || missed.is_some_and(|at| at.elapsed() < SILENCE) {
             return false;
         }
         let reached = edge.reach(at, OWN_WAIT_MAX).await;

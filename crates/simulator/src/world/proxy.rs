@@ -72,7 +72,11 @@ async fn dial(
 
 /// Carries one connection until either end has closed it.
 async fn carry(world: &'static World, (index, caller): Dial) {
-    let known = world.all_machines().into_iter().filter(|it| !it.is_standby.get() && !it.is_edge.get()).nth(index);
+    let known = world
+        .all_machines()
+        .into_iter()
+        .filter(|it| !it.is_standby.get() && !it.is_edge.get())
+        .nth(index);
     let Some(machine) = known else { return };
     await_reachable(world, machine).await;
     let Some(process) = machine.process() else { return };

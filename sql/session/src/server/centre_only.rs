@@ -48,6 +48,7 @@ pub(crate) fn check_call(server: &Server, call: &ReplicationCall<'_>) -> SqlResu
         | C::PublishedTables(_)
         | C::IsPublishable(_)
         | C::IdentityIndex(_) => Ok(()),
+        C::RemoveEdge(_) => server.require_centre("removing an edge node"),
         C::Standby(_) => server.require_centre("managing a standby cluster"),
     }
 }

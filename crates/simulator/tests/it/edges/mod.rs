@@ -1,9 +1,9 @@
 //! Edge nodes: a centre that can never call them, and shops that come and go.
 
 mod copy;
+mod deletions;
 mod sites;
 mod sql;
-mod deletions;
 mod upgrades;
 
 use simulator::script::{Cut, Node, Site, sleep, until};
@@ -55,6 +55,8 @@ impl Chain {
             Err(failure) if failure.sqlstate == "72000" => Ok(()),
             other => Err(format!("{other:?}")),
         });
+        // The other nodes learn of the threshold with their next reports.
+        sleep(Duration::from_secs(3));
     }
 }
 
