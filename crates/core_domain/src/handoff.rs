@@ -134,6 +134,9 @@ pub trait HandOff: Send + Sync {
     /// them: whoever sees these has seen all.
     fn latest(&self) -> Vec<Dot>;
 
+    /// A timestamp from which the tables have `dot` and the earlier hints of its origin, if this node has learned of one.
+    fn drained_since(&self, dot: Dot) -> Option<Timestamp>;
+
     /// Copies that other nodes turned out to lack, and were given, since the start of this node.
     fn repaired(&self) -> u64;
 

@@ -450,6 +450,10 @@ impl HandOff for HandOffLog {
         self.store.state.lock().unsettled().last_of_each()
     }
 
+    fn drained_since(&self, dot: Dot) -> Option<Timestamp> {
+        self.store.state.lock().drained_since(dot)
+    }
+
     fn repaired(&self) -> u64 {
         self.repaired.load(Ordering::Relaxed)
     }

@@ -70,7 +70,7 @@ pub(super) async fn await_dots(session: &mut Session) -> SqlResult<()> {
         match timeout_at(deadline, seen_drained(&session.server, dot)).await {
             Ok(Ok(Some(snapshot))) => {
                 session.causal.dots.pop();
-                session.causal.dots_merged_at = snapshot;
+                session.causal.dots_merged_at = session.causal.dots_merged_at.max(snapshot);
                 session.causal.token_published = Timestamp::ZERO;
                 session.causal.saw(&session.server, snapshot);
             }
@@ -91,6 +91,10 @@ pub(super) async fn await_dots(session: &mut Session) -> SqlResult<()> {
 
 /// A snapshot in which `dot` has come into its tables, if it has by now.
 async fn seen_drained(server: &Server, dot: Dot) -> SqlResult<Option<Timestamp>> {
+    // The leaders may be out of reach by now.
+    if let Some(at) = server.kv.hand_off().and_then(|log| log.drained_since(dot)) {
+        return Ok(Some(at));
+    }
     let options = TxnOptions { read_only: true, ..TxnOptions::default() };
     let txn = server.kv.begin(options).await?;
     let snapshot = txn.begin_statement(StatementMode::Strong).await?;
