@@ -27,19 +27,19 @@ pub(crate) mod resolve;
 mod rows;
 pub(crate) mod service;
 
-use catalog::conflict::former::FORMER_STORAGE;
+use catalog::conflict::former::{FORMER_STORAGE, StorageEnd};
 use core_domain::record::with_postcard;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    IsolationLevel, Key, KvStore, LockMode, ScanOptions, Span, StatementMode, TableId, TxnOptions,
+    IsolationLevel, Key, KvStore, LockMode, LockedValue, ScanOptions, Span, StatementMode, TableId, TxnOptions,
     Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use record::{CONFLICTS, ConflictRecord, read_former};
 use serde::{Deserialize, Serialize};
 use sql_error::{SqlError, SqlResult};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const FORMAT: u8 = 1;
@@ -110,13 +110,36 @@ async fn forget_old(kv: &dyn KvStore) -> SqlResult<()> {
         needed.lock().extend(record.key.table().filter(|_| record.is_open));
         Ok((!record.is_open).then_some(record.written_ms))
     };
+    let successors = Mutex::new(BTreeMap::<TableId, TableId>::new());
+    let note_successor = |value: &Value| {
+        if let Some(former) = read_former(Some(&value[..]))?
+            && let StorageEnd::Rewritten(next) | StorageEnd::Truncated(next) = former.end
+        {
+            successors.lock().insert(former.id, next);
+        }
+        Ok(None)
+    };
     let former_ms = |value: &Value| {
         let former = read_former(Some(&value[..]))?;
         Ok(former.filter(|own| !needed.lock().contains(&own.id)).map(|own| own.ended_ms))
     };
     forget(kv, MARKS, MARK_AGE_MAX, mark_ms).await?;
     forget(kv, CONFLICTS, CONFLICT_AGE_MAX, record_ms).await?;
+    forget(kv, FORMER_STORAGE, CONFLICT_AGE_MAX, note_successor).await?;
+    add_successors(&mut needed.lock(), &successors.lock());
     forget(kv, FORMER_STORAGE, CONFLICT_AGE_MAX, former_ms).await
+}
+
+/// A conflict's row is converted through every storage that its table has had since.
+fn add_successors(needed: &mut BTreeSet<TableId>, successors: &BTreeMap<TableId, TableId>) {
+    let mut unfollowed: Vec<TableId> = needed.iter().copied().collect();
+    while let Some(id) = unfollowed.pop() {
+        if let Some(next) = successors.get(&id)
+            && needed.insert(*next)
+        {
+            unfollowed.push(*next);
+        }
+    }
 }
 
 /// Page by page, each in a transaction of its own. `written_ms` answers `None` for what has to stay.
@@ -133,7 +156,7 @@ async fn forget(
         // What is written again meanwhile is refused, and looked at the next time.
         let isolation = IsolationLevel::RepeatableRead;
         let txn = kv.begin(TxnOptions { isolation, ..TxnOptions::default() }).await?;
-        txn.begin_statement(StatementMode::Strong).await?;
+        let snapshot = txn.begin_statement(StatementMode::Strong).await?;
         let options = ScanOptions { rows_max: LOOKED_AT_AT_ONCE, ..ScanOptions::default() };
         let page = txn.scan(&span, options).await?;
         let mut old = Vec::new();
@@ -142,8 +165,15 @@ async fn forget(
                 old.push(key);
             }
         }
-        txn.lock(&old, LockMode::Exclusive, WaitPolicy::NoWait).await?;
-        old.into_iter().try_for_each(|key| txn.delete(key))?;
+        let locked = txn.lock(&old, LockMode::Exclusive, WaitPolicy::NoWait).await?;
+        for (key, locked) in old.into_iter().zip(locked) {
+            // The marks of an old backlog bear old times, and its next hints still need them.
+            if let LockedValue::Locked { committed_at, .. } = locked
+                && snapshot.micros() - committed_at.micros() >= age_max.as_micros() as i64
+            {
+                txn.delete(key)?;
+            }
+        }
         txn.commit().await?;
         rest = page.rest;
     }
@@ -160,4 +190,18 @@ fn decode<T: serde::de::DeserializeOwned>(stored: &[u8]) -> SqlResult<T> {
         _ => None,
     };
     decoded.ok_or_else(|| SqlError::new("XX001", "an unknown record of the hand-off"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_conflict_needs_every_later_storage_of_its_table() {
+        let id = |number| TableId::new(1, number);
+        let successors = [(1, 2), (2, 9), (9, 4), (5, 6)].map(|(from, to)| (id(from), id(to)));
+        let mut needed = BTreeSet::from([id(2)]);
+        add_successors(&mut needed, &BTreeMap::from(successors));
+        assert_eq!(needed, BTreeSet::from([2, 4, 9].map(id)));
+    }
 }
