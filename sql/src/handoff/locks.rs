@@ -1,6 +1,8 @@
 //! The locks of a merge, which return what their keys hold.
 
-use core_domain::{Key, KvLocks, LockMode, LockedValue, Timestamp, Value, WaitPolicy};
+use core_domain::{
+    Key, KvLocks, KvTransaction, LockMode, LockedValue, ReadAt, Timestamp, Value, WaitPolicy,
+};
 use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,23 +13,32 @@ pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The newest value of a key, and the timestamp of its last commit.
 pub(super) type Locked = (Option<Value>, Timestamp);
 
-/// What was locked for several hints at once, until one of them changes it.
+/// What was locked for several hints at once.
 #[derive(Default)]
-pub(super) struct Ahead(HashMap<Key, Locked>);
+pub(super) struct Ahead {
+    untouched: HashMap<Key, Locked>,
+    /// The last commit of each key that an earlier hint may have changed.
+    taken: HashMap<Key, Timestamp>,
+}
 
 impl Ahead {
     pub async fn lock(&mut self, kv: &dyn KvLocks, keys: Vec<Key>) -> SqlResult<()> {
         let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
         let locked = kv.lock(&keys, LockMode::Exclusive, wait).await?;
         for (key, locked) in keys.into_iter().zip(locked) {
-            self.0.insert(key, granted(locked)?);
+            self.untouched.insert(key, granted(locked)?);
         }
         Ok(())
     }
 
-    pub async fn take(&mut self, kv: &dyn KvLocks, key: &Key) -> SqlResult<Locked> {
-        match self.0.remove(key) {
-            Some(found) => Ok(found),
+    pub async fn take(&mut self, kv: &dyn KvTransaction, key: &Key) -> SqlResult<Locked> {
+        if let Some((key, found)) = self.untouched.remove_entry(key) {
+            self.taken.insert(key, found.1);
+            return Ok(found);
+        }
+        match self.taken.get(key).copied() {
+            // The transaction's own write answers this, while a second lock would ask the leader.
+            Some(committed_at) => Ok((kv.get(key, ReadAt::Latest).await?, committed_at)),
             None => lock(kv, key).await,
         }
     }
