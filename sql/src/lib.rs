@@ -42,6 +42,7 @@ pub use feeds::commands::{Reply, replication_command};
 pub use feeds::stream::ChangeStream;
 pub use feeds::upkeep::{FeedStatus, feed_statuses};
 pub use handoff::drain::drain_hand_off;
+pub use handoff::gateway::EdgeMerges;
 pub use pgstream::Dialer;
 pub use session::server::sites::edge_infos;
 pub use session::{

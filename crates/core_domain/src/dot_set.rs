@@ -38,6 +38,13 @@ impl DotSet {
         self.insert_run(Dot::new(origin, 1), u64::MAX);
     }
 
+    /// Adds `dot` and the earlier dots of its origin.
+    pub fn insert_through(&mut self, dot: Dot) {
+        if dot.counter > 0 {
+            self.insert_run(Dot { counter: 1, ..dot }, dot.counter);
+        }
+    }
+
     pub fn extend_with(&mut self, other: &Self) {
         for (first, last) in &other.0 {
             self.insert_run(*first, *last);
@@ -55,6 +62,17 @@ impl DotSet {
 
     pub fn contains(&self, dot: Dot) -> bool {
         self.last_run_until(dot).is_some_and(|(_, last)| dot.counter <= last)
+    }
+
+    /// Whether it has `dot` and all earlier dots of its origin.
+    pub fn contains_through(&self, dot: Dot) -> bool {
+        let run = self.last_run_until(dot);
+        dot.counter == 0
+            || run.is_some_and(|(first, last)| first.counter <= 1 && dot.counter <= last)
+    }
+
+    pub fn run_count(&self) -> usize {
+        self.0.len()
     }
 
     pub fn has_origin(&self, origin: Origin) -> bool {

@@ -95,6 +95,8 @@ listed_enum! {
         CallMisdirected,
         /// A merge of provisional writes failed, and was put off.
         ProvisionalWriteWaited,
+        /// A provisional write was merged ahead of an earlier one that waited for a lock.
+        ProvisionalWriteMergedAhead,
         /// A kept snapshot did not fit a changed schema.
         SnapshotRefusedSchema,
         /// A statement met a table lock that its node had not been told of.

@@ -19,6 +19,7 @@ use crate::error::KvError;
 use crate::id::TxnId;
 use crate::listed::listed_enum;
 use crate::scope::NodeScope;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -127,7 +128,7 @@ impl Service {
 }
 
 /// What keeps work waiting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Blocker {
     /// A lock whose holder is not known.
     Lock,

@@ -43,6 +43,8 @@ pub enum Feature {
     ExtendedChangeLogs,
     /// More provisional writes than an older node can hold in memory.
     LargeBacklogs,
+    /// Progress records that list provisional writes which were merged ahead of earlier ones.
+    MergesAhead,
     /// Counters at the timestamp oracle.
     Counters,
     /// Values of sequences that nodes keep on their disks, and the records of them in the system range.
@@ -82,6 +84,7 @@ impl Feature {
             | Self::ApplyPacing
             | Self::ExtendedChangeLogs
             | Self::LargeBacklogs
+            | Self::MergesAhead
             | Self::Counters
             | Self::SequenceReserves
             | Self::FencedSplits
@@ -109,6 +112,7 @@ impl fmt::Display for Feature {
             Self::ApplyPacing => "loads that wait for followers",
             Self::ExtendedChangeLogs => "extended change logs",
             Self::LargeBacklogs => "large backlogs of provisional writes",
+            Self::MergesAhead => "merges that pass a locked row",
             Self::FencedSplits => "splits of one generation",
             Self::LockRecovery => "locks that outlive their leader",
             Self::ShortLeases => "short leases",

@@ -1,7 +1,7 @@
 //! Makes this node a gateway: gives the crate `edge` what it needs of the SQL layer and of the registry.
 
 use crate::registry;
-use crate::view::{SQL_SERVICE, WORKER_SERVICE};
+use crate::view::{MERGE_SERVICE, SQL_SERVICE, WORKER_SERVICE};
 use async_trait::async_trait;
 use core_domain::edge::{CopiedTable, EdgeReport};
 use core_domain::{KvError, KvResult, Locality, RangeId, Timestamp};
@@ -17,6 +17,7 @@ pub const FORWARDED: &[&str] = &[
     DIRECTORY_SERVICE,
     OUTCOME_SERVICE,
     SQL_SERVICE,
+    MERGE_SERVICE,
     WORKER_SERVICE,
     cluster::events::EVENTS_SERVICE,
     crate::key_usage::KEY_USAGE_SERVICE,

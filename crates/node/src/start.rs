@@ -22,7 +22,9 @@ use crate::registry::{
 };
 use crate::settings::Knobs;
 use crate::upgrade::{Upgrade, VERSION_SERVICE, VersionService};
-use crate::view::{SQL_SERVICE, SqlService, View, WORKER_SERVICE, WorkerService};
+use crate::view::{
+    MERGE_SERVICE, MergeService, SQL_SERVICE, SqlService, View, WORKER_SERVICE, WorkerService,
+};
 use crate::watch::watch;
 use crate::{catalog_copy, joining, others, overload, required_encryption, runtime, twins};
 use ::edge::Gateway;
@@ -562,6 +564,8 @@ impl Startup {
             centre: Box::new(SqlCentre(server.clone())),
             forwarded: FORWARDED,
         };
+        let merges = MergeService(sql::EdgeMerges::new(server.clone()));
+        self.parts.transport.register(MERGE_SERVICE, Arc::new(merges));
         gateway.serve();
     }
 

@@ -18,6 +18,8 @@ use transactions::clock::ClusterClock;
 pub const SQL_SERVICE: &str = "sql";
 /// The same for distributed queries, whose rows must not delay those answers.
 pub const WORKER_SERVICE: &str = "worker";
+/// The same for the provisional writes of edge nodes.
+pub const MERGE_SERVICE: &str = "merge";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 pub struct SqlService(pub Arc<sql::Server>);
@@ -35,6 +37,15 @@ pub struct WorkerService(pub Arc<sql::Server>);
 impl Handler for WorkerService {
     async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
         self.0.answer_as_worker(&payload).await
+    }
+}
+
+pub struct MergeService(pub sql::EdgeMerges);
+
+#[async_trait]
+impl Handler for MergeService {
+    async fn handle(&self, payload: Bytes) -> Result<Bytes, String> {
+        self.0.answer(payload).await
     }
 }
 
@@ -182,6 +193,15 @@ impl sql::ClusterView for View {
 
     async fn ask(&self, node: NodeId, question: Bytes, timeout: Duration) -> Result<Bytes, String> {
         self.call(node, SQL_SERVICE, question, timeout).await
+    }
+
+    async fn ask_to_merge(
+        &self,
+        node: NodeId,
+        batch: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, String> {
+        self.call(node, MERGE_SERVICE, batch, timeout).await
     }
 
     async fn ask_worker(

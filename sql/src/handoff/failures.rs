@@ -43,6 +43,17 @@ impl Failures {
             || self.0.entry(attempt.dot).or_insert_with(Instant::now).elapsed() < RETRY_PERIOD
     }
 
+    /// How long each write has been failing. An edge node keeps this between attempts, since its gateway keeps nothing.
+    pub fn ages(&self) -> Vec<(Dot, Duration)> {
+        self.0.iter().map(|(dot, since)| (*dot, since.elapsed())).collect()
+    }
+
+    pub fn from_ages(ages: Vec<(Dot, Duration)>) -> Self {
+        let now = Instant::now();
+        let since = |age: Duration| now.checked_sub(age.min(RETRY_PERIOD)).unwrap_or(now);
+        Self(ages.into_iter().map(|(dot, age)| (dot, since(age))).collect())
+    }
+
     /// Forgets the writes that have been merged.
     pub fn retain(&mut self, is_due: impl Fn(Dot) -> bool) {
         self.0.retain(|dot, _| is_due(*dot));

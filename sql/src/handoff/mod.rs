@@ -1,8 +1,8 @@
 //! What is stored of provisional writes once they come into their tables.
 //!
 //! ```text
-//! /system/handoff/progress/<node>/<incarnation>             the last dot that is in its tables
 //! /system/handoff/written/<row key>                         who wrote the row that was drained there, and when: marks.rs
+//! /system/handoff/progress/<node>/<incarnation>             which of its hints are in their tables: progress.rs
 //! /system/handoff/conflict/<node>/<incarnation>/<counter>/<n>          what one row met: record.rs
 //! /system/handoff/side/<node>/<incarnation>/<counter>/<n>/<side>       its rows, until it is resolved
 //! /system/handoff/former/<storage id>                       the layout of a storage that has ended: catalog::conflict::former
@@ -11,17 +11,22 @@
 //! Numbers in keys have twenty digits; values are a byte of format version and postcard, those of sides
 //! as the table stores them. A side has the columns of the storage that its record's key names.
 //!
-//! `drain.rs` applies provisional writes in their order, through `merge.rs`, and `resolve.rs` resolves open conflicts.
-//! Each has an internal session.
+//! `drain.rs` chooses batches of provisional writes, and `batch.rs` applies them through `merge.rs`. For an edge node its gateway
+//! does that (`gateway.rs`). `resolve.rs` resolves open conflicts. Merges and resolutions have internal sessions.
 
+mod backlog;
+mod batch;
 mod decide;
 pub(crate) mod drain;
 mod failures;
+pub(crate) mod gateway;
+mod held_back;
 mod locks;
 mod mapping;
 pub(crate) mod mark_expiry;
 mod marks;
 mod merge;
+mod progress;
 pub(crate) mod record;
 pub(crate) mod resolve;
 mod rows;
@@ -32,8 +37,8 @@ use core_domain::record::with_postcard;
 use core_domain::time::cluster_micros;
 use core_domain::token::Dot;
 use core_domain::{
-    IsolationLevel, Key, KvStore, LockMode, LockedValue, ScanOptions, Span, StatementMode, TableId, TxnOptions,
-    Value, WaitPolicy,
+    IsolationLevel, Key, KvStore, LockMode, LockedValue, ScanOptions, Span, StatementMode, TableId,
+    TxnOptions, Value, WaitPolicy,
 };
 use parking_lot::Mutex;
 use record::{CONFLICTS, ConflictRecord, read_former};
@@ -43,27 +48,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const FORMAT: u8 = 1;
-
-/// How many of a node's hints are in their tables.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Progress {
-    pub counter: u64,
-}
-
-impl Progress {
-    pub fn key(dot: Dot) -> Key {
-        Key::system(&format!("handoff/progress/{:020}/{:020}", dot.node.0, dot.incarnation))
-    }
-
-    pub fn encode(self) -> Value {
-        encode(&self)
-    }
-
-    /// Nothing stored: nothing is drained.
-    pub fn decode(stored: Option<&[u8]>) -> SqlResult<Self> {
-        stored.map_or(Ok(Self::default()), decode)
-    }
-}
 
 /// Beside a row that was drained, by the same transaction: who wrote it, and its writer's time, which is earlier
 /// than the commit's. It counts as long as both are of one commit.

@@ -8,7 +8,7 @@
 //!
 //! Whoever chooses a side has seen both: if the table has a third row by now, only the last two are possible.
 
-use super::drain;
+use super::batch;
 use super::locks::lock;
 use super::mapping::{Mapping, Obstacle, Target, table_of};
 use super::record::{ConflictId, ConflictRecord, Sides, row_text};
@@ -79,7 +79,7 @@ pub(crate) async fn resolve_conflict(
         let hint = format!("Connect to \"{}\".", owner.name);
         return Err(SqlError::new("0A000", message).with_hint(hint));
     }
-    let mut session = drain::inner_session(server, group).await?;
+    let mut session = batch::inner_session(server, group).await?;
     let resolved = resolve(&mut session, id, choice_made, choice).await;
     if resolved.is_err() {
         session.abort().await;

@@ -1,6 +1,7 @@
 //! What sessions ask about provisional writes.
 
-use super::{Progress, record, resolve};
+use super::progress::Progress;
+use super::{record, resolve};
 use async_trait::async_trait;
 use catalog::Oid;
 use core_domain::token::Dot;

@@ -132,7 +132,7 @@ async fn drained_again_after_a_restart() -> Vec<String> {
 }
 
 /// A row that the first hint needs is held for longer than the drain waits.
-async fn the_first_is_held_up(at_most: Duration) -> Vec<String> {
+async fn the_first_is_held_up() -> Vec<String> {
     let (_cluster, first, third) = start().await;
     let (mut writer, mut holder) = (connect(&third).await, connect(&first).await);
     run(&mut holder, &["BEGIN", "INSERT INTO event VALUES (1)"]).await;
@@ -141,12 +141,10 @@ async fn the_first_is_held_up(at_most: Duration) -> Vec<String> {
     run(&mut writer, &["INSERT INTO event VALUES (2)"]).await;
     let mut reader = connect(&first).await;
     let second = "SELECT count(*) FROM event WHERE id = 2";
-    let held = Instant::now();
-    while held.elapsed() < at_most && run(&mut reader, &[second]).await == ["0"] {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    until("the second is merged", &mut reader, second, "1").await;
     run(&mut holder, &["ROLLBACK"]).await;
-    until("the second is drained", &mut reader, second, "1").await;
+    let pending = "SELECT count(*) FROM shanghai.provisional_writes";
+    until("nothing waits", &mut connect(&third).await, pending, "0").await;
     let mut found = outcome(&mut reader, vec![1, 2]).await;
     // The second one left the total alone.
     found.total += 1;
@@ -233,15 +231,14 @@ async fn a_drain_without_its_progress_writes_twice() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn what_comes_later_waits_for_what_came_first() {
-    // Longer than the drain waits for a lock, twice.
-    assert_eq!(the_first_is_held_up(Duration::from_secs(6)).await, [""; 0]);
+async fn a_write_that_is_passed_while_it_waits_for_a_lock_is_not_lost() {
+    assert_eq!(the_first_is_held_up().await, [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_gap_that_is_skipped_loses_a_write() {
     plant(PlantedBug::GapsAreSkipped);
-    let found = the_first_is_held_up(testkit::overtime::LIMIT).await;
+    let found = the_first_is_held_up().await;
     let lost = "transaction 1 was acknowledged and is lost";
     assert!(found.iter().any(|line| line == lost), "{found:?}");
 }

@@ -80,7 +80,8 @@ fn a_locked_row_stalls_the_provisional_writes_of_its_node() {
         nodes[2].metric("shanghai_service_waiting_seconds{service=\"provisional_merges\"}") > 1.0
     );
 
-    assert_eq!(psql(&first, values), "{0,0,0,0,0}", "later writes keep their place");
+    // The writes to other rows are merged ahead.
+    until(&first, values, "{0,1,1,0,0}");
     nodes[2].kill9();
     nodes[2].start();
     nodes[2].wait_ready();

@@ -287,6 +287,19 @@ pub trait ClusterView: Send + Sync {
         Err(format!("there is no way to node {}", node.0))
     }
 
+    /// The same for a batch of provisional writes that an edge node sends to its gateway.
+    ///
+    /// # Errors
+    /// As [`ask`](Self::ask).
+    async fn ask_to_merge(
+        &self,
+        node: NodeId,
+        _batch: Bytes,
+        _timeout: Duration,
+    ) -> Result<Bytes, String> {
+        Err(format!("there is no way to node {}", node.0))
+    }
+
     /// The same for [`Server::answer_as_worker`].
     ///
     /// # Errors

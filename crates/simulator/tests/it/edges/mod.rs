@@ -2,6 +2,7 @@
 
 mod copy;
 mod deletions;
+mod merges;
 mod sites;
 mod sql;
 mod upgrades;
