@@ -462,6 +462,7 @@ impl Server {
         server.kv.guard_writes(server.read_only.clone());
         server.follow_events();
         server.size_vector_cache();
+        server.maintain_vector_indexes();
         if server.kv.edge().is_none() {
             start_centre_work(&server);
         }
@@ -653,7 +654,6 @@ fn start_centre_work(server: &Arc<Server>) {
     }
     server.locks.start();
     server.find_lock_holders();
-    server.maintain_vector_indexes();
     server.correct_function_results();
 }
 

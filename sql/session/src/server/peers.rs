@@ -15,6 +15,7 @@
 //! a session that moves        Claim ─▶ its last node      see custody.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! shanghai.edges              EdgeContacts, EdgeRemoved ─▶ all, at once
+//! an edge node's vectors      VectorQueues ─▶ its gateway
 //! ```
 //!
 //! A message is `version byte, postcard`. [`ClusterView::ask`](crate::ClusterView::ask) brings it there.
@@ -106,6 +107,8 @@ pub enum Question {
     EdgeContacts,
     /// Answered by true. Needs cluster version 9.
     EdgeRemoved(Box<EdgeRecord>),
+    /// An edge node has written or met entries in the queues of these indexes. Answered by true. Needs cluster version 9.
+    VectorQueues(Vec<Oid>),
     /// Each span with a limit. Answered by the node's id and the bytes that it holds of them, if it has no room for as many
     /// more. Needs cluster version 9.
     RoomForCopies(Vec<(Span, u64)>),
@@ -294,6 +297,12 @@ impl Server {
             Question::EdgeContacts => encode(&self.sites.contacts_of(self.config.node)),
             Question::EdgeRemoved(record) => {
                 self.sites.learn(*record);
+                encode(&true)
+            }
+            Question::VectorQueues(indexes) => {
+                for index in indexes {
+                    self.shared.vector_backlog.note(index);
+                }
                 encode(&true)
             }
             Question::RoomForCopies(spans) => encode(&self.lack_of_room(&spans)),

@@ -1,10 +1,14 @@
 //! Drains the queues of vector indexes into their trees, and keeps the cache of those trees within its setting.
 //!
+//! An edge node drains none. It tells its gateway which queues it has written or met.
+//!
 //! It holds no table lock. Storage that a schema change drops meanwhile is erased only after this transaction's snapshot.
 
 use super::Server;
+use super::peers::Question;
 use admission::Priority;
 use catalog::{IndexId, Oid};
+use core_domain::edge::{Edge, LinkState};
 use core_domain::services::{Service, ToBlocker, Tracker};
 use core_domain::{KvTransaction, LockMode, LockedValue, ReadAt, StatementMode, WaitPolicy};
 use executor::table_code::TableCode;
@@ -12,24 +16,36 @@ use executor::vector_index::Snapshot;
 use executor::vector_queue::{Backlog, QueueState};
 use futures::FutureExt;
 use sql_base::cpu::supervised;
+use sql_base::peer_messages::encode;
 use sql_base::records;
 use sql_error::{SqlError, SqlResult};
 use std::panic::AssertUnwindSafe;
 use std::slice::from_ref;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// Queues that a node drains at once, so that one without a leader does not hold up the others.
 const TASKS_MAX: usize = 4;
+/// Between an edge node's messages to its gateway, and how long it waits for an answer.
+const EDGE_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Server {
     pub(super) fn maintain_vector_indexes(self: &Arc<Self>) {
         if tokio::runtime::Handle::try_current().is_err() {
             return;
         }
-        self.background_tasks.lock().spawn(Service::VectorIndexes.task(|tracker| {
-            follow(Arc::downgrade(self), self.shared.vector_backlog.clone(), tracker)
-        }));
+        let (server, backlog) = (Arc::downgrade(self), self.shared.vector_backlog.clone());
+        let is_edge = self.kv.edge().is_some();
+        self.background_tasks.lock().spawn(Service::VectorIndexes.task(
+            move |tracker| async move {
+                if is_edge {
+                    tell_gateway(server, backlog).await;
+                } else {
+                    follow(server, backlog, tracker).await;
+                }
+            },
+        ));
     }
 
     pub(super) fn size_vector_cache(&self) {
@@ -111,6 +127,24 @@ async fn follow(server: Weak<Server>, backlog: Arc<Backlog>, tracker: Tracker) {
             };
             tasks.spawn(supervised(poll(server, index)));
         }
+    }
+}
+
+/// A lost message costs only speed: the index is due again, with growing pauses, and after the next write or search.
+async fn tell_gateway(server: Weak<Server>, backlog: Arc<Backlog>) {
+    loop {
+        let indexes = backlog.due().await;
+        let Some(server) = server.upgrade() else { return };
+        let link = server.kv.edge().map(Edge::link);
+        if let Some(LinkState::Connected(gateway)) = link {
+            let question = encode(&Question::VectorQueues(indexes.clone()));
+            let _ = server.config.cluster_view.ask(gateway, question, EDGE_INTERVAL).await;
+        }
+        drop(server);
+        for index in indexes {
+            backlog.report(index, QueueState::Empty);
+        }
+        tokio::time::sleep(EDGE_INTERVAL).await;
     }
 }
 

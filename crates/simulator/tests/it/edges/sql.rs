@@ -3,7 +3,7 @@
 use super::{COUNTER, Chain, EVERY_SHOP, TOTAL, await_copy, session_at};
 use crate::value;
 use core_domain::limits::Limit;
-use simulator::script::{Node, Site, apply, sleep};
+use simulator::script::{Node, Site, apply, sleep, until};
 use simulator::simulated_cluster;
 use std::time::{Duration, Instant};
 
@@ -196,4 +196,24 @@ fn an_edge_that_restarts_alone_has_its_statistics(site: Site) {
     chain.shop.restart();
     let rows = "SELECT reltuples FROM pg_class WHERE relname = 'stock'";
     session_at(chain.shop, "eventual").until(rows, "100");
+}
+
+#[apply(simulated_cluster!)]
+fn the_gateway_drains_the_vector_queue_of_an_edge(site: Site) {
+    let mut chain = Chain::start(site);
+    chain.session.commit("CREATE EXTENSION IF NOT EXISTS vector");
+    chain.session.commit("CREATE TABLE items (id int PRIMARY KEY, v vector(2))");
+    chain.session.commit("CREATE INDEX ON items USING hnsw (v vector_l2_ops)");
+    let mut session = chain.shop.session();
+    session.commit(
+        "INSERT INTO items SELECT id, ARRAY[id, 0]::vector FROM generate_series(1, 600) id",
+    );
+    session.run("SET enable_seqscan = off");
+    let nearest = "SELECT id FROM items ORDER BY v <-> '[7,0]' LIMIT 1";
+    assert_eq!(value(&mut session, nearest), "7");
+    until(|| {
+        let plan = session.run(&format!("EXPLAIN (ANALYZE) {nearest}")).concat();
+        if plan.contains("queued=0") { Ok(()) } else { Err(plan) }
+    });
+    assert_eq!(value(&mut session, nearest), "7");
 }
