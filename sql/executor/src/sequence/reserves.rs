@@ -18,9 +18,10 @@
 //! An edge node claims from its reserve first, and fetches a block only when that is used up.
 
 use super::resets::{self, Record, Resets};
-use super::{BLOCK, Origin, Sequences, Taken, lock_briefly};
+use super::{BLOCK, Origin, PROVISIONAL_WAIT_MAX, Sequences, Taken, lock_briefly};
 use catalog::sequence_reserves::{self, Demand, Wanted};
 use catalog::{Catalog, Oid, SequenceDescriptor};
+use core_domain::edge::Edge;
 use core_domain::kv::Run;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvResult, KvStore, NodeId, Timestamp, record};
@@ -66,6 +67,8 @@ struct State {
     suspended: BTreeMap<Oid, u64>,
     /// The schema epoch in which all reserves were last checked.
     checked_in: Option<Timestamp>,
+    /// On an edge node: the version of the catalog under which a statement last tried to check each reserve.
+    checked_under: BTreeMap<Oid, u64>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -105,9 +108,28 @@ impl Sequences {
         state.stored.has_claims || !state.suspended.is_empty() || !wanted.iter().all(is_filled)
     }
 
-    /// Whether this is an edge node with a reserve of `sequence`. Its rounds check for resets, so that statements need not.
+    /// Whether this is an edge node with a reserve of `sequence`. Its rounds check for resets, so that most statements need not.
     pub fn prefers_reserve(&self, sequence: &SequenceDescriptor) -> bool {
         self.kv.edge().is_some() && self.reserves.state.lock().usable(sequence).is_some()
+    }
+
+    /// Whether this is a connected edge node whose reserve of `sequence` may have been voided by the catalog of `version`.
+    /// A restart gives the reserved values out again, and the next round may be seconds away.
+    pub fn needs_reserve_check(&self, sequence: &SequenceDescriptor, version: u64) -> bool {
+        self.kv.edge().is_some_and(Edge::is_connected) && {
+            let state = self.reserves.state.lock();
+            state.usable(sequence).is_some()
+                && state.checked_under.get(&sequence.oid).is_none_or(|checked| *checked < version)
+        }
+    }
+
+    /// Suspends the reserve and drops the block if the sequence was reset. Without a prompt answer, it leaves that to the next round.
+    pub async fn check_reserve(&self, sequence: Oid, version: u64) {
+        let read = tokio::time::timeout(PROVISIONAL_WAIT_MAX, resets::read(&*self.kv, sequence));
+        if let Ok(Ok(resets)) = Box::pin(read).await {
+            self.renew_block(sequence, resets, Timestamp::ZERO);
+        }
+        self.reserves.state.lock().checked_under.insert(sequence, version);
     }
 
     pub fn reserve_infos(&self, catalog: &Catalog) -> Vec<ReserveInfo> {
@@ -245,6 +267,7 @@ impl Sequences {
             // A message that came during the check waits for the next one.
             state.suspended.retain(|oid, count| suspended.get(oid) != Some(&*count));
             state.checked_in = Some(epoch);
+            state.checked_under.retain(|oid, _| round.wanted.contains_key(oid));
         }
         if !void.is_empty() {
             self.save_reserves().await?;

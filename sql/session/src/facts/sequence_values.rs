@@ -84,7 +84,13 @@ impl Facts {
         if !is_provisional && !is_proved_at_commit && sequence.storage.is_none() {
             self.learn_epoch()?;
         }
-        let sequences = &self.server.sequences;
+        let (sequences, version) = (&self.server.sequences, self.scope.catalog.version());
+        if is_provisional && sequences.needs_reserve_check(sequence, version) {
+            self.wait_for_values(async {
+                sequences.check_reserve(sequence.oid, version).await;
+                Ok(())
+            })?;
+        }
         match self.core.take_value(sequences, sequence, Source::Node, &*self.txn) {
             Some(taken) => Ok(Some(taken)),
             None => self.wait_for_values(sequences.next(&*self.txn, sequence, is_provisional)),

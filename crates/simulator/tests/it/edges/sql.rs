@@ -217,3 +217,23 @@ fn the_gateway_drains_the_vector_queue_of_an_edge(site: Site) {
     });
     assert_eq!(value(&mut session, nearest), "7");
 }
+
+#[apply(simulated_cluster!)]
+fn a_connected_edge_drops_its_reserve_as_soon_as_it_sees_a_restart(site: Site) {
+    const SELL: &str = "INSERT INTO sales (n) VALUES (1) RETURNING id";
+    const COUNT: &str = "SELECT count(*) FROM sales";
+    let mut chain = Chain::start(site);
+    chain.session.commit(&format!(
+        "CREATE TABLE sales (id serial PRIMARY KEY, n int) WITH ({COUNTER}, {EVERY_SHOP})"
+    ));
+    await_copy(chain.shop, COUNT, "0");
+    let mut till = session_at(chain.shop, "eventual");
+    till.until(RESERVES, "sales_id_seq|262143");
+    assert_eq!(value(&mut till, SELL), "1");
+    chain.session.until(COUNT, "1");
+
+    chain.session.commit("TRUNCATE sales RESTART IDENTITY");
+    await_copy(chain.shop, COUNT, "0");
+    // The restarted sequence will give out that value too.
+    assert_ne!(value(&mut till, SELL), "2");
+}
