@@ -299,6 +299,8 @@ impl Sequences {
         txn.commit().await?;
 
         let _changing = self.reserves.changing.lock().await;
+        // An edge node with a reserve uses its block unchecked, and that may be from before a reset.
+        self.renew_block(oid, resets, Timestamp::ZERO);
         {
             let reserves = &mut self.reserves.state.lock().stored.reserves;
             // A reset or a restore may have come since the check.
