@@ -24,8 +24,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, oneshot};
 
-/// Batches that a gateway merges at once.
-const MERGES_AT_ONCE: usize = 8;
+/// Batches of each kind that a gateway merges at once.
+const IN_ORDER_AT_ONCE: usize = 8;
+const AHEAD_AT_ONCE: usize = 4;
+const SINGLE_AT_ONCE: usize = 256;
 /// Bytes of the requests that it holds, the waiting ones included.
 const HELD_BYTES_MAX: usize = 64 << 20;
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,8 +68,17 @@ enum Answer {
 /// Merges the batches that edge nodes send to this node.
 pub struct EdgeMerges {
     server: Arc<Server>,
-    turns: Arc<Semaphore>,
+    turns: Turns,
     bytes: Arc<Semaphore>,
+}
+
+/// An edge node whose oldest hint waits for a lock sends that hint alone, and others only ahead of it. So it takes no turn from
+/// the backlogs that can be merged in order.
+struct Turns {
+    in_order: Arc<Semaphore>,
+    ahead: Arc<Semaphore>,
+    /// A single hint costs what a client's transaction does.
+    single: Arc<Semaphore>,
 }
 
 /// Sends an edge node's batches, and fits their size to its link.
@@ -77,8 +88,7 @@ pub(super) struct Uplink {
 
 impl EdgeMerges {
     pub fn new(server: Arc<Server>) -> Self {
-        let turns = Arc::new(Semaphore::new(MERGES_AT_ONCE));
-        Self { server, turns, bytes: Arc::new(Semaphore::new(HELD_BYTES_MAX)) }
+        Self { server, turns: Turns::new(), bytes: Arc::new(Semaphore::new(HELD_BYTES_MAX)) }
     }
 
     /// Answers what [`ClusterView::ask_to_merge`](crate::ClusterView::ask_to_merge) has sent.
@@ -90,10 +100,12 @@ impl EdgeMerges {
         let busy = || Bytes::from(record::encode(&Answer::Busy));
         let size = payload.len().min(HELD_BYTES_MAX) as u32;
         let Ok(room) = self.bytes.clone().try_acquire_many_owned(size) else { return Ok(busy()) };
-        let turn = tokio::time::timeout(TURN_TIMEOUT, self.turns.clone().acquire_owned()).await;
-        let Ok(Ok(turn)) = turn else { return Ok(busy()) };
         let request: Request = record::decode("a batch of provisional writes", &payload)
             .map_err(|error| error.to_string())?;
+        drop(payload);
+        let turns = self.turns.for_batch(request.hints.len(), request.passed.is_some());
+        let turn = tokio::time::timeout(TURN_TIMEOUT, turns.acquire_owned()).await;
+        let Ok(Ok(turn)) = turn else { return Ok(busy()) };
         let (server, (answered, answer)) = (self.server.clone(), oneshot::channel());
         // In a task of its own, so that a link that breaks interrupts no transaction.
         Service::ProvisionalMerges.spawn(|tracker| {
@@ -105,6 +117,22 @@ impl EdgeMerges {
         });
         let answer: Answer = answer.await.map_err(|_| "the merge was interrupted".to_owned())?;
         Ok(record::encode(&answer).into())
+    }
+}
+
+impl Turns {
+    fn new() -> Self {
+        let [in_order, ahead, single] = [IN_ORDER_AT_ONCE, AHEAD_AT_ONCE, SINGLE_AT_ONCE]
+            .map(|count| Arc::new(Semaphore::new(count)));
+        Self { in_order, ahead, single }
+    }
+
+    fn for_batch(&self, hints: usize, is_ahead: bool) -> Arc<Semaphore> {
+        Arc::clone(match (hints, is_ahead) {
+            (1, _) => &self.single,
+            (_, true) => &self.ahead,
+            (_, false) => &self.in_order,
+        })
     }
 }
 
@@ -238,6 +266,19 @@ mod tests {
             uplink.note_link_time(bytes, time);
         }
         uplink.bytes_max
+    }
+
+    #[test]
+    fn blocked_edge_nodes_leave_the_turns_of_the_others_free() {
+        let turns = Turns::new();
+        let take = |hints, is_ahead| turns.for_batch(hints, is_ahead).try_acquire_owned().ok();
+        let retries: Vec<_> = std::iter::from_fn(|| take(1, false)).collect();
+        let ahead: Vec<_> = std::iter::from_fn(|| take(8, true)).collect();
+        let others: Vec<_> = std::iter::from_fn(|| take(8, false)).collect();
+        assert_eq!(
+            [retries.len(), ahead.len(), others.len()],
+            [SINGLE_AT_ONCE, AHEAD_AT_ONCE, IN_ORDER_AT_ONCE]
+        );
     }
 
     #[test]
