@@ -19,6 +19,7 @@ use core_domain::token::Dot;
 use core_domain::{DotSet, Hint, NodeId, record};
 use serde::{Deserialize, Serialize};
 use session::Server;
+use session::server::sites;
 use sql_error::sqlstate;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -94,7 +95,7 @@ impl EdgeMerges {
     /// Answers what [`ClusterView::ask_to_merge`](crate::ClusterView::ask_to_merge) has sent.
     ///
     /// # Errors
-    /// The request cannot be read, or the node is stopping.
+    /// The request cannot be read, its edge node is removed or unknown here, or this node is stopping.
     pub async fn answer(&self, payload: Bytes) -> Result<Bytes, String> {
         let arrived = Instant::now();
         let busy = || Bytes::from(record::encode(&Answer::Busy));
@@ -106,6 +107,8 @@ impl EdgeMerges {
         let turns = self.turns.for_batch(request.hints.len(), request.passed.is_some());
         let turn = tokio::time::timeout(TURN_TIMEOUT, turns.acquire_owned()).await;
         let Ok(Ok(turn)) = turn else { return Ok(busy()) };
+        // The edge node learns of its removal only with its next report.
+        sites::admit_writers(&self.server, request.hints.iter().map(|hint| hint.dot.node))?;
         let (server, (answered, answer)) = (self.server.clone(), oneshot::channel());
         // In a task of its own, so that a link that breaks interrupts no transaction.
         Service::ProvisionalMerges.spawn(|tracker| {

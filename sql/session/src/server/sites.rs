@@ -103,6 +103,18 @@ impl Server {
     }
 }
 
+/// Whether this gateway may merge the provisional writes of `nodes`. It does no I/O.
+///
+/// # Errors
+/// One of them is removed, or this node has not heard of it since it started.
+pub fn admit_writers(
+    server: &Server,
+    mut nodes: impl Iterator<Item = NodeId>,
+) -> Result<(), String> {
+    let known = server.sites.0.lock();
+    nodes.try_for_each(|node| known.admit_writer(node))
+}
+
 /// The edge nodes by id, as of the last [`refresh`]. It does no I/O.
 pub fn edge_infos(server: &Server) -> Vec<EdgeInfo> {
     let away_max = server.settings.current().duration("edge_away_max");
@@ -265,6 +277,13 @@ impl Known {
         }
     }
 
+    fn admit_writer(&self, node: NodeId) -> Result<(), String> {
+        match self.records.get(&node) {
+            Some(known) => self.admit(&known.report),
+            None => Err(format!("the gateway has no report of edge node {}", node.0)),
+        }
+    }
+
     fn learn(&mut self, record: EdgeRecord) {
         match self.records.get_mut(&record.report.node) {
             Some(known) => known.merge(record, cluster_micros()),
@@ -371,6 +390,16 @@ mod tests {
         known.learn(EdgeRecord { is_removed: true, ..contact(1, 5) });
         known.learn(contact(3, 13));
         assert!(known.admit(&contact(3, 14).report).unwrap_err().contains("was removed"));
+    }
+
+    #[test]
+    fn the_writes_of_an_unknown_or_removed_node_are_refused() {
+        let mut known = Known::default();
+        assert!(known.admit_writer(NodeId(7)).unwrap_err().contains("no report"));
+        known.learn(contact(1, 10));
+        assert_eq!(known.admit_writer(NodeId(7)), Ok(()));
+        known.learn(EdgeRecord { is_removed: true, ..contact(1, 10) });
+        assert!(known.admit_writer(NodeId(7)).unwrap_err().contains("was removed"));
     }
 
     #[test]
