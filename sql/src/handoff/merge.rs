@@ -30,6 +30,8 @@ use std::time::Duration;
 /// How long the user code of one hint may run, and how much longer for each of its rows.
 const CODE_TIMEOUT: Duration = Duration::from_secs(5);
 const CODE_TIMEOUT_PER_ROW: Duration = Duration::from_millis(10);
+/// Locking many rows takes time even if all are free.
+const LOCK_TIMEOUT_PER_ROW: Duration = Duration::from_micros(200);
 const HIDDEN: &str = "row-level security may hide the stored row from the writer";
 
 /// What goes on record.
@@ -91,11 +93,13 @@ impl Merge {
                 rows.iter().map(|row| marks::key_of(row, &catalog)).collect();
             marked.sort_unstable();
             // One limit for all, because the locks that it has are already in the way of others.
+            let timeout =
+                LOCK_TIMEOUT + LOCK_TIMEOUT_PER_ROW * u32::try_from(rows.len()).unwrap_or(u32::MAX);
             let locking = async {
                 merge.ahead.lock(kv, rows).await?;
                 merge.ahead.lock(kv, marked).await
             };
-            let locked = tokio::time::timeout(LOCK_TIMEOUT, locking).await;
+            let locked = tokio::time::timeout(timeout, locking).await;
             locked.map_err(|_| {
                 SqlError::new(sqlstate::LOCK_NOT_AVAILABLE, "others hold the rows")
             })??;
