@@ -151,7 +151,8 @@ async fn read(
         let (mark, deleted_at) = decode::<(Mark, Timestamp)>(writer)?;
         change.mark = Some(mark);
         if deleted_at != Timestamp::ZERO {
-            change.at = deleted_at;
+            // A restored mark may bear a timestamp of another cluster, which this one has not reached.
+            change.at = deleted_at.min(marked_at);
         }
     }
     Ok(Some(change))
