@@ -5,7 +5,7 @@
 //! So is a recorded deletion of a row that has come and gone where the writer saw none.
 
 use super::Mark;
-use super::locks::Ahead;
+use super::locks::{Ahead, Locked};
 use super::mapping::Target;
 use super::marks::{LastChange, LockedRow, Marks};
 use super::record::{ConflictRecord, RECORDED_BYTES_MAX, Sides};
@@ -43,6 +43,8 @@ pub(super) struct Change {
 /// A change beside what its table has.
 pub(super) struct Meeting {
     pub change: Change,
+    /// As [`RowChange::locked`].
+    pub locked: Option<Locked>,
     theirs: Option<Row>,
     /// The writer of `theirs`, if that was provisional, and its time.
     mark: Option<Mark>,
@@ -95,6 +97,7 @@ impl Change {
     ) -> SqlResult<Meeting> {
         let (stored, committed_at) = ahead.take(&*ctx.txn, &self.key).await?;
         let mut theirs = stored.as_ref().map(|value| self.code.decode_all(value)).transpose()?;
+        let locked = Some((stored.clone(), committed_at));
         self.sides.theirs = stored;
         if let Some(row) = theirs.as_mut().filter(|row| has_externals(row)) {
             ctx.locked_values().fetch_row(row, Needs::all).await?;
@@ -142,7 +145,16 @@ impl Change {
         };
         let deleted_at = if is_uncommitted { Timestamp::ZERO } else { changed_at };
         let deleted_at = is_recorded_deletion.then_some(deleted_at);
-        Ok(Meeting { change: self, theirs, mark, theirs_ms, undated, deleted_at, is_conflict })
+        Ok(Meeting {
+            change: self,
+            locked,
+            theirs,
+            mark,
+            theirs_ms,
+            undated,
+            deleted_at,
+            is_conflict,
+        })
     }
 
     /// An update or a deletion has not changed the columns that its writer did not know.
@@ -184,7 +196,8 @@ impl Change {
 
 impl Meeting {
     pub fn decide(self, hint: &Hint, catalog: &Catalog) -> SqlResult<Decision> {
-        let Self { change, theirs, mark, theirs_ms, undated, deleted_at, is_conflict } = self;
+        let Self { change, locked, theirs, mark, theirs_ms, undated, deleted_at, is_conflict } =
+            self;
         let Change { code, key, before, ours, sides, .. } = change;
         let resolution = Resolution::in_force(&code.table, catalog)?;
         let strategy = resolution.as_ref().map(|known| known.strategy);
@@ -242,8 +255,16 @@ impl Meeting {
         };
         let is_renewed = is_shared || by.as_ref().is_some_and(|by| by.written_ms > theirs_ms);
         let deleted_at = deleted_at.filter(|_| is_shared);
-        let row =
-            RowChange { code, key, old: theirs, new: winner, mark: by, is_renewed, deleted_at };
+        let row = RowChange {
+            code,
+            key,
+            old: theirs,
+            new: winner,
+            locked,
+            mark: by,
+            is_renewed,
+            deleted_at,
+        };
         Ok(Decision { row, record, sides, is_conflict, is_hidden })
     }
 }

@@ -135,7 +135,10 @@ impl Merge {
             refusal = refusal.or(refusal_of(filled, session, attempt, failures).await?);
         }
         let mut decisions = Vec::with_capacity(meetings.len());
-        for meeting in meetings {
+        for mut meeting in meetings {
+            if runs_user_code {
+                meeting.locked = None;
+            }
             decisions.push(meeting.decide(hint, &ctx.catalog)?);
         }
         if refusal.is_none() && decisions.iter().any(|decision| decision.is_hidden) {

@@ -205,6 +205,7 @@ async fn apply(
         key,
         old: now,
         new: row,
+        locked: None,
         mark: None,
         is_renewed: false,
         deleted_at: None,

@@ -1,11 +1,12 @@
 //! Writes the rows that a merge or a resolution has decided on.
 
+use super::locks::Locked;
 use super::{Mark, marks};
 use core_domain::{Key, Timestamp};
 use executor::execution::ExecContext;
 use executor::table_code::{IndexCode, TableCode};
 use executor::write::Effects;
-use executor::write::provisional::merge_rows;
+use executor::write::provisional::{Replacement, merge_rows};
 use expr::{Expr, Volatility};
 use sql_base::Row;
 use sql_error::SqlResult;
@@ -18,6 +19,8 @@ pub(super) struct RowChange {
     pub key: Key,
     pub old: Option<Row>,
     pub new: Option<Row>,
+    /// What the key holds, unless a routine may write it first.
+    pub locked: Option<Locked>,
     /// The writer of `new`, if that was provisional.
     pub mark: Option<Mark>,
     /// `new` is written even if it is the same as `old`.
@@ -44,7 +47,12 @@ pub(super) async fn write_rows(
         tables.entry(row.code.table.oid).or_default().push(row);
     }
     for changed in tables.into_values() {
-        let change = |row: &&RowChange| (row.key.clone(), row.old.clone(), row.new.clone());
+        let change = |row: &&RowChange| Replacement {
+            key: row.key.clone(),
+            old: row.old.clone(),
+            new: row.new.clone(),
+            locked: row.locked.clone(),
+        };
         let changes = changed.iter().map(change).collect();
         merge_rows(ctx, changed[0].code.clone(), changes, &mut effects).await?;
     }

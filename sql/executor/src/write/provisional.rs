@@ -9,13 +9,22 @@ use crate::execution::ExecContext;
 use crate::table_code::TableCode;
 use catalog::conflict::{has_strategy, merge_obstacle};
 use catalog::{Catalog, TableDescriptor};
-use core_domain::Key;
 use core_domain::planted::{PlantedBug, is_planted};
+use core_domain::{Key, Timestamp, Value};
 use plan::{Plan, Planned, WriteOp, WritePlan};
 use sql_base::Row;
 use sql_error::{SqlError, SqlResult};
 use std::collections::HashSet;
 use std::sync::Arc;
+
+/// The old and the new version of a row whose key is locked exclusively.
+pub struct Replacement {
+    pub key: Key,
+    pub old: Option<Row>,
+    pub new: Option<Row>,
+    /// The value that the key holds and its last commit, if the caller knows them. That saves a read and a second lock.
+    pub locked: Option<(Option<Value>, Timestamp)>,
+}
 
 /// Whether a provisional transaction can run `planned`: every table whose rows it changes has a way to resolve conflicts,
 /// it sends no notification, and it locks no row by FOR UPDATE. The statements of its triggers are asked when they run.
@@ -45,7 +54,7 @@ pub fn begins_hints(planned: &Planned, catalog: &Catalog) -> bool {
 pub async fn merge_rows(
     ctx: &Arc<ExecContext>,
     code: Arc<TableCode>,
-    changes: Vec<(Key, Option<Row>, Option<Row>)>,
+    changes: Vec<Replacement>,
     effects: &mut Effects,
 ) -> SqlResult<()> {
     if let Some(feature) = merge_obstacle(&code.table) {
@@ -55,7 +64,7 @@ pub async fn merge_rows(
         .with_hint("Write the row at the strong or causal consistency level."));
     }
     let ctx = ctx.acting_for(ctx.owner_of(&code.table));
-    for (_, old, new) in &changes {
+    for Replacement { old, new, .. } in &changes {
         // The table may have been attached since, or be a default partition that has got a sibling.
         if let Some(new) = new {
             routing::require_admitted(&ctx, &code, new)?;

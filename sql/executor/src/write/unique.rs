@@ -73,6 +73,12 @@ impl Occupied {
         self.0.insert(key, value.into());
     }
 
+    /// `key` holds nothing, and was last written at `committed_at`.
+    pub fn set_free(&mut self, key: Key, committed_at: Timestamp) {
+        let place = if committed_at == Timestamp::ZERO { Place::Unused } else { Place::Free };
+        self.0.insert(key, place);
+    }
+
     pub fn get(&self, key: &Key) -> Option<&Value> {
         match self.0.get(key)? {
             Place::Taken(value) => Some(value),

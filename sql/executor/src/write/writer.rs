@@ -3,9 +3,10 @@
 use super::lines::KeyLines;
 use super::logging::Logs;
 use super::postponed::Postponed;
+use super::provisional::Replacement;
 use super::referential::Effects;
 use super::row::{self, EntryChange, Placed, Rules};
-use super::unique::Occupied;
+use super::unique::{Occupied, exclusive_keys};
 use super::{routing, violation};
 use crate::deferred::Unchecked;
 use crate::execution::ExecContext;
@@ -147,19 +148,25 @@ impl<'a> Writer<'a> {
         let mut placed = self.place(rows, rules).await?;
         let first = placed.first().and_then(|place| self.code.row_keys.row_id(&place.key));
         self.defer_all(&mut placed)?;
-        let rows = self.insert_placed(placed, effects).await?.into_iter().enumerate();
+        let rows =
+            self.insert_placed(placed, Occupied::default(), effects).await?.into_iter().enumerate();
         // Hidden row ids are consecutive.
         Ok(rows.map(move |(at, row)| (row, first.map(|first| first + at as i64))))
     }
 
+    /// `occupied`: the places that need no claim.
     async fn insert_placed(
         &self,
         placed: Vec<Placed>,
+        mut occupied: Occupied,
         effects: &mut Effects,
     ) -> SqlResult<Vec<Row>> {
         let looked_for = self.looked_for(&placed);
         effects.expect_parents(self, placed.iter().map(|place| &place.row));
-        let mut occupied = self.claim_places(&placed.iter().collect::<Vec<_>>()).await?;
+        let mut keys = exclusive_keys(&self.code, &placed);
+        keys.retain(|key| !occupied.knows(key));
+        occupied.extend(self.claim_in_turn(&keys, &HashSet::default()).await?);
+        drop(keys);
         self.refuse_newer(looked_for, &occupied).await?;
         let mut inserted = Vec::with_capacity(placed.len());
         for (at, place) in placed.into_iter().enumerate() {
@@ -532,13 +539,22 @@ impl<'a> Writer<'a> {
     /// As `insert`.
     pub async fn replace(
         &self,
-        changes: Vec<(Key, Option<Row>, Option<Row>)>,
+        changes: Vec<Replacement>,
         rules: &Rules<'_>,
         effects: &mut Effects,
     ) -> SqlResult<()> {
         let (mut gone, mut changed) = (Vec::new(), Vec::new());
         let (mut before, mut new) = (Vec::new(), Vec::new());
-        for (key, old, row) in changes {
+        let mut stored: HashMap<Key, Option<Value>> = HashMap::default();
+        let mut held = Occupied::default();
+        for Replacement { key, old, new: row, locked } in changes {
+            if let Some((value, committed_at)) = locked {
+                stored.insert(key.clone(), value);
+                // Otherwise the claim keeps aside what the snapshot shows there.
+                if committed_at <= self.ctx.snapshot {
+                    held.set_free(key.clone(), committed_at);
+                }
+            }
             match (old, row) {
                 (Some(old), Some(row)) => {
                     before.push(Some(old.clone()));
@@ -555,9 +571,10 @@ impl<'a> Writer<'a> {
                 (None, None) => {}
             }
         }
-        let keys: Vec<Key> = changed.iter().chain(&gone).map(|old| old.key.clone()).collect();
-        let stored = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
-        let stored: HashMap<Key, _> = keys.into_iter().zip(stored).collect();
+        let mut keys: Vec<Key> = changed.iter().chain(&gone).map(|old| old.key.clone()).collect();
+        keys.retain(|key| !stored.contains_key(key));
+        let read = self.ctx.txn.multi_get(&keys, ReadAt::Latest).await?;
+        stored.extend(keys.into_iter().zip(read));
         for old in changed.iter_mut().chain(&mut gone) {
             old.externals = externals_of(stored[&old.key].as_deref().unwrap_or_default())?;
         }
@@ -577,7 +594,11 @@ impl<'a> Writer<'a> {
         // What becomes of their relatives is asked when the new rows are there.
         self.delete_unlogged(&changed, &mut Effects::default()).await?;
         self.log_replaced(&changed, &placed)?;
-        let new = self.insert_placed(placed, &mut Effects::default()).await?;
+        // A large transaction forgets the locks of the writes that it has sent.
+        if self.ctx.txn.summary().has_spilled {
+            held = Occupied::default();
+        }
+        let new = self.insert_placed(placed, held, &mut Effects::default()).await?;
         effects.rows_written(self, before.iter().map(Option::as_ref).zip(&new)).await?;
         for (old, new) in before.iter().zip(&new) {
             if let Some(old) = old {
