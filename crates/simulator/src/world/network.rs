@@ -7,7 +7,7 @@
 
 use super::transport::{Answer, Call, Connection, Endpoint};
 use crate::dice::Dice;
-use crate::schedule::Noise;
+use crate::schedule::{Noise, Services};
 use crate::timeline::{self, now_ms};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
@@ -142,7 +142,12 @@ impl Links {
         let (from, to) = packet.route().expect("a reset is not sent");
         let call = packet.call().clone();
         packet.record();
-        if from == to {
+        // A gateway forwards an edge node's merges to itself. Only a fault that names that service affects them.
+        let is_named = |noise: &Noise| {
+            noise.machine == Some(from)
+                && matches!(&noise.services, Services::Only(only) if only == call.service)
+        };
+        if from == to && !(call.service == "merge" && self.noises.iter().any(is_named)) {
             return self.enqueue(1, packet);
         }
         let mut delay_ms = self.latency_ms + self.dice.within(0..=self.jitter_ms);
