@@ -4,8 +4,8 @@
 //! which tables have changed? ─▶ new tables, for a second ─▶ the others, page by page ─▶ the cut ─▶ garbage collection
 //! ```
 //!
-//! After a failure it goes on with the same target, for as long as the cluster can read there. So a link that keeps breaking still
-//! leads to a cut.
+//! After a failure it goes on with the same target, for as long as the cluster can read there and names the same tables. So a link that
+//! keeps breaking still leads to a cut.
 
 use crate::cuts::Cuts;
 use crate::link::Link;
@@ -110,8 +110,13 @@ impl CatchUp {
                 continue;
             }
             let position = self.parts.cut().map(|cut| cut.at);
-            let newest = targets.borrow_and_update().clone().filter(|new| Some(new.at) > position);
-            let Some(target) = unfinished.take().or(newest) else { continue };
+            let is_ahead = |target: &Target| Some(target.at) > position;
+            let newest = targets.borrow_and_update().clone().filter(is_ahead);
+            // A failure in a new table still publishes the cut. A newer list of tables may lack the one that has failed.
+            let is_current =
+                |old: &Target| newest.as_ref().is_some_and(|new| new.digest == old.digest);
+            let resumed = unfinished.take().filter(is_ahead).filter(is_current);
+            let Some(target) = resumed.or(newest) else { continue };
             tracker.begin_step();
             let outcome = match self.needs_reset || is_damaged {
                 true => self.reset(is_damaged).await,

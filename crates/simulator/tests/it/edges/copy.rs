@@ -155,6 +155,21 @@ fn an_edge_copies_its_own_partition_and_follows_changes_of_the_rules(site: Site)
 }
 
 #[apply(simulated_cluster!)]
+fn an_edge_without_room_for_a_new_table_still_follows_the_others(site: Site) {
+    let mut chain = Chain::start(site);
+    chain.shop.set_disk_full(true);
+    chain.session.commit(&format!("CREATE TABLE prices (n int PRIMARY KEY) WITH ({EVERY_SHOP})"));
+    chain.session.commit("INSERT INTO prices VALUES (5)");
+    for total in ["200", "300", "400"] {
+        chain.session.commit("UPDATE stock SET n = n + 1");
+        await_copy(chain.shop, TOTAL, total);
+    }
+    assert_eq!(chain.shop.edge_status().tables_missing, 1);
+    chain.shop.set_disk_full(false);
+    await_copy(chain.shop, "TABLE prices", "5");
+}
+
+#[apply(simulated_cluster!)]
 fn a_kept_snapshot_at_an_edge_holds_back_only_its_own_garbage(site: Site) {
     let mut chain = Chain::start(site);
     let mut reader = session_at(chain.shop, "eventual");
