@@ -159,7 +159,12 @@ impl CatchUp {
             && !spans.is_empty()
         {
             // Merged provisional writes leave the disk only with a new cut, so this may use the reserve.
-            self.fetch(spans, upto, Claim::Deletion).await?;
+            let fetched = self.fetch(spans, upto, Claim::Deletion).await;
+            if let (Err(KvError::DiskFull(_)), Some(cut)) = (&fetched, self.parts.cut()) {
+                // A half-copied index that was dropped since may be what fills the disk.
+                self.collect_garbage(cut.at).await?;
+            }
+            fetched?;
             tracker.progress();
         }
         if !self.awaits_backlog(upto) {
@@ -259,6 +264,11 @@ impl CatchUp {
         if let Some(cut) = self.parts.cut() {
             self.cuts.publish(cut);
         }
+        self.collect_garbage(at).await
+    }
+
+    /// `at` is the timestamp of the newest cut.
+    async fn collect_garbage(&mut self, at: Timestamp) -> KvResult<()> {
         let oldest = match is_planted(PlantedBug::EdgesForgetTheirReaders) {
             true => at,
             false => self.layers.oldest_snapshot(at),
