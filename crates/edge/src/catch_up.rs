@@ -134,7 +134,9 @@ impl CatchUp {
                 _ => unfinished = Some(target),
             }
             failures += 1;
-            if matches!(error, KvError::Unavailable { .. }) && failures % FAILURES_MAX == 0 {
+            let is_same_everywhere =
+                matches!(error, KvError::SnapshotTooOld { .. } | KvError::DiskFull(_));
+            if !is_same_everywhere && failures % FAILURES_MAX == 0 {
                 self.link.change_gateway();
             }
             tokio::time::sleep(RETRY_PAUSE).await;

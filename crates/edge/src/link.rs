@@ -144,6 +144,9 @@ impl Link {
         let (asked, turn) = (Instant::now(), self.state.lock().turn);
         let keep_waiting = || self.state.lock().turn == turn && asked.elapsed() < WAIT_MAX;
         self.exchange(request, CHECK_AFTER, &keep_waiting).await.map_err(|error| {
+            if asked.elapsed() >= WAIT_MAX {
+                self.change_gateway();
+            }
             KvError::Unavailable { range: RangeId(0), reason: error.to_string() }
         })?
     }
