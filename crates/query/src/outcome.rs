@@ -92,7 +92,7 @@ impl Outcomes {
         let is_lost = recorded == TxnStatus::Unknown
             && was_lost
             && self.count_nodes().await? == Some(told.len() as u64 + 1)
-            && !self.gc.is_forgotten(txn).await?;
+            && !self.is_forgotten(txn).await?;
         Ok(if is_lost { TxnStatus::RolledBack } else { recorded })
     }
 
@@ -110,7 +110,7 @@ impl Outcomes {
             TxnStatus::InProgress if is_planted(PlantedBug::ReplaysAbortNothing) => {
                 return Ok(TxnStatus::RolledBack);
             }
-            TxnStatus::RolledBack if self.gc.is_forgotten(txn).await? => TxnStatus::Unknown,
+            TxnStatus::RolledBack if self.is_forgotten(txn).await? => TxnStatus::Unknown,
             status => status,
         };
         // Its successor needs the same rows, and would wait for the locks to expire.
@@ -122,6 +122,14 @@ impl Outcomes {
             futures::join!(join_all(told), sender.evaluator().presume_dead(txn));
         });
         Ok(status)
+    }
+
+    /// Whether the status record of `txn` may have expired.
+    async fn is_forgotten(&self, txn: TxnId) -> KvResult<bool> {
+        match self.context.sender.edge() {
+            Some(_) => self.gc.is_forgotten_at_centre(txn).await,
+            None => self.gc.is_forgotten(txn).await,
+        }
     }
 
     /// Whether it began before this node's present life, and nothing of an earlier one is under way.
@@ -177,7 +185,7 @@ impl Outcomes {
     ///
     /// `seen`: it was alive then.
     async fn settle(&self, txn: TxnId, primary: Key, seen: Timestamp) -> KvResult<TxnStatus> {
-        if self.gc.is_forgotten(txn).await? {
+        if self.is_forgotten(txn).await? {
             self.context.registry.forget_unresolved(txn);
             return Ok(TxnStatus::Unknown);
         }
@@ -188,7 +196,7 @@ impl Outcomes {
             self.context.registry.forget_unresolved(txn);
         }
         // Forgotten while it was asked for.
-        let lost = status == TxnStatus::RolledBack && self.gc.is_forgotten(txn).await?;
+        let lost = status == TxnStatus::RolledBack && self.is_forgotten(txn).await?;
         Ok(if lost { TxnStatus::Unknown } else { status })
     }
 

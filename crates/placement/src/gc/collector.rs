@@ -132,6 +132,15 @@ impl GarbageCollector {
         Ok(Timestamp(txn.0) < self.report().await?.records)
     }
 
+    /// The same for an edge node. Its thresholds follow its copy, and it holds nothing back in the cluster.
+    ///
+    /// # Errors
+    /// The system range could not be reached.
+    pub async fn is_forgotten_at_centre(&self, txn: TxnId) -> KvResult<bool> {
+        let report = RangeRequest::Report { node: self.node.id(), oldest: Timestamp::MAX };
+        Ok(Timestamp(txn.0) < self.marks(report).await?.records)
+    }
+
     /// Says how far back this node reads; drops and refuses from now on what may be dropped.
     async fn report(&self) -> KvResult<Marks> {
         let now = self.coordinator.now().await?;
