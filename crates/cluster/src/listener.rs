@@ -2,7 +2,8 @@
 //! process's file descriptors.
 //!
 //! When it is full, a new connection displaces the most idle one: first those that have never sent
-//! a byte, oldest first, then the one that has been silent for longest. Authenticated ones go last.
+//! a byte, oldest first, then the one that has been silent for longest. Authenticated ones go last,
+//! and among them those of ordinary nodes, so that no number of edge nodes displaces one of these.
 //! Refusing the newcomer instead would let idle sockets lock out health checks and other nodes.
 
 use futures::Stream;
@@ -48,6 +49,8 @@ struct Activity {
     last_read: AtomicU64,
     is_displaced: AtomicBool,
     is_authenticated: AtomicBool,
+    /// It has asked for a service that edge nodes do not call.
+    is_preferred: AtomicBool,
     task: AtomicWaker,
 }
 
@@ -98,6 +101,7 @@ impl BoundedListener {
         if let Some(idle) = staying.min_by_key(|activity| {
             (
                 activity.is_authenticated.load(Ordering::Relaxed),
+                activity.is_preferred.load(Ordering::Relaxed),
                 activity.last_read.load(Ordering::Relaxed),
             )
         }) {
@@ -110,6 +114,11 @@ impl Closer {
     pub fn close(&self) {
         self.0.is_displaced.store(true, Ordering::Release);
         self.0.task.wake();
+    }
+
+    /// A full listener displaces the connections without this mark first.
+    pub fn mark_preferred(&self) {
+        self.0.is_preferred.store(true, Ordering::Relaxed);
     }
 }
 
@@ -192,5 +201,28 @@ impl AsyncWrite for Connection {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_preferred_connection_outlasts_a_busier_one() {
+        let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap();
+        let listener = BoundedListener::new(socket, 2);
+        let _clients = [
+            TcpStream::connect(address).await.unwrap(),
+            TcpStream::connect(address).await.unwrap(),
+        ];
+        let (member, edge) = (listener.accept().await, listener.accept().await);
+        member.closer().mark_preferred();
+        member.activity.last_read.store(1, Ordering::Relaxed);
+        edge.activity.last_read.store(2, Ordering::Relaxed);
+        listener.displace_most_idle();
+        let is_displaced = |own: &Connection| own.activity.is_displaced.load(Ordering::Acquire);
+        assert!(is_displaced(&edge) && !is_displaced(&member));
     }
 }

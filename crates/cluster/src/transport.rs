@@ -11,6 +11,11 @@ use std::time::Duration;
 use telemetry::metrics::MetricFamily;
 use thiserror::Error;
 
+/// The one service that edge nodes call once they have joined.
+pub const EDGE_SERVICE: &str = "edge";
+/// Where empty edge nodes ask for an identity. A node of format 8 would admit one as an ordinary node, so it must not know this name.
+pub const EDGE_JOIN_SERVICE: &str = "edge_join";
+
 /// Why a call got no answer.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum TransportError {

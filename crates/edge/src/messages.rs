@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use cluster::Member;
+pub use cluster::transport::EDGE_SERVICE;
 use core_domain::edge::{CopiedTable, EdgeReport};
 use core_domain::{Key, KvError, NodeId, Span, Timestamp, record};
 use serde::de::DeserializeOwned;
@@ -11,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use transactions::clock::{ClockAnswer, ClockQuestion};
 
-/// The one service that edge nodes call once they have joined.
-pub const EDGE_SERVICE: &str = "edge";
 /// As the transport's limit.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 

@@ -23,6 +23,7 @@ use crate::version1;
 use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
+pub use cluster::transport::EDGE_JOIN_SERVICE;
 use cluster::{Handler, Identity, Transport};
 use core_domain::services::{Blocker, ToBlocker};
 use core_domain::{
@@ -41,8 +42,6 @@ use std::time::Duration;
 
 /// Where empty nodes ask for an identity.
 pub const JOIN_SERVICE: &str = "join";
-/// The same for edge nodes. A node of format 8 would admit one as an ordinary node, so it must not know this name.
-pub const EDGE_JOIN_SERVICE: &str = "edge_join";
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const ATTEMPTS_MAX: usize = 20;
 const CLOSED: &str = "this node asks clients for passwords, but anything that reaches its RPC port could join and read all data. \

@@ -4,10 +4,12 @@ use super::admission::{Admission, NEEDS_CREDENTIALS};
 use super::calls::{SERVICE_HEADER, answer_calls};
 use super::codec::{Frame, FrameCodec};
 use super::parts::Window;
+use super::traced::TRACED_SERVICE;
 use super::{Handlers, MESSAGE_BYTES_MAX};
 use crate::handshake::Accepted;
 use crate::identities::{Arrival, Identities, Introduction, REDIAL_INTERVAL};
 use crate::listener::Closer;
+use crate::transport::{EDGE_JOIN_SERVICE, EDGE_SERVICE};
 use crate::versions::Versions;
 use core_domain::ClusterVersion;
 use futures::stream::BoxStream;
@@ -131,6 +133,9 @@ impl tonic::server::StreamingService<Frame> for CallsMethod {
         let Some(service) = service.map(Arc::<str>::from) else {
             return std::future::ready(Err(Status::invalid_argument("calls of no service")));
         };
+        if ![EDGE_SERVICE, EDGE_JOIN_SERVICE, TRACED_SERVICE].contains(&&*service) {
+            self.caller.closer.mark_preferred();
+        }
         let stream = Introduction::read(request.metadata());
         let NodeService { handlers, version, stopping, .. } = self.service.clone();
         if let Some(reason) = Versions::of(&version).refusal(self.versions) {
