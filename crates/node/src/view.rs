@@ -19,7 +19,7 @@ pub const SQL_SERVICE: &str = "sql";
 /// The same for distributed queries, whose rows must not delay those answers.
 pub const WORKER_SERVICE: &str = "worker";
 /// The same for the provisional writes of edge nodes.
-pub const MERGE_SERVICE: &str = "merge";
+pub const MERGE_SERVICE: &str = "edge_merge";
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 pub struct SqlService(pub Arc<sql::Server>);

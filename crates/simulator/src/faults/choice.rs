@@ -95,7 +95,7 @@ const CUES: &[CodeProbe] = &[
 
 /// Those that a fault may single out.
 const SERVICES: &[&str] =
-    &["range", "rows", "sql", "gossip", "closing", "clock", "handoff", "merge", "worker"];
+    &["range", "rows", "sql", "gossip", "closing", "clock", "handoff", "edge_merge", "worker"];
 
 /// What a seed's workloads ask for.
 #[derive(Default)]

@@ -147,7 +147,7 @@ impl Links {
             noise.machine == Some(from)
                 && matches!(&noise.services, Services::Only(only) if only == call.service)
         };
-        if from == to && !(call.service == "merge" && self.noises.iter().any(is_named)) {
+        if from == to && !(call.service == "edge_merge" && self.noises.iter().any(is_named)) {
             return self.enqueue(1, packet);
         }
         let mut delay_ms = self.latency_ms + self.dice.within(0..=self.jitter_ms);

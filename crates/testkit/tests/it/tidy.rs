@@ -149,6 +149,22 @@ fn the_crate_map_is_the_workspaces() {
     assert_eq!(drawn.len(), crates.len());
 }
 
+/// A second registration under one name silently replaces the first.
+#[test]
+fn services_between_nodes_have_names_of_their_own() {
+    let (mut files, mut names) = (Vec::new(), BTreeSet::new());
+    for (dir, _) in crates().values() {
+        rust_files(&dir.join("src"), &mut files);
+    }
+    for file in files {
+        let text = fs::read_to_string(&file).unwrap();
+        for (_, name) in text.lines().filter_map(|line| line.split_once("_SERVICE: &str = ")) {
+            assert!(names.insert(name.to_owned()), "{} repeats {name}", file.display());
+        }
+    }
+    assert!(names.contains("\"raft\";"), "{names:?}");
+}
+
 #[test]
 fn nothing_unfinished_is_left_behind() {
     let mut files = Vec::new();
