@@ -13,6 +13,7 @@ const RESERVES: &str = "SELECT sequence_name, size FROM shanghai.sequence_reserv
 fn an_edge_refuses_what_needs_the_centre(site: Site) {
     let mut chain = Chain::start(site);
     chain.session.commit("CREATE TABLE rates (id int PRIMARY KEY) WITH (read_mostly = on)");
+    chain.session.commit("CREATE TABLE loans (rate int REFERENCES rates)");
     let mut session = chain.shop.session();
     session.run("PREPARE everything AS TABLE stock");
     for sql in [
@@ -24,7 +25,7 @@ fn an_edge_refuses_what_needs_the_centre(site: Site) {
         "DO $$ BEGIN EXECUTE 'DROP TABLE stock'; END $$",
         "TRUNCATE stock",
         "GRANT SELECT ON stock TO PUBLIC",
-        "INSERT INTO rates VALUES (1)",
+        "DELETE FROM rates",
         "SELECT pg_advisory_lock(1)",
         "LISTEN sales",
         "ALTER SYSTEM SET gc_retention = '1h'",

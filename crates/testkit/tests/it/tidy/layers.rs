@@ -103,6 +103,7 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
         "query",
         &[
             "coordinator",
+            "edge_layers",
             "placement_client",
             "outcome",
             "txn",
