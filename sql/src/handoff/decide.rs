@@ -54,13 +54,15 @@ pub(super) struct Meeting {
     /// The commit that has deleted the row, if the table has a record of it. Zero for this transaction.
     deleted_at: Option<Timestamp>,
     is_conflict: bool,
+    /// The row was last written by the merge of a hint that the writer knew.
+    is_known: bool,
 }
 
 pub(super) struct Decision {
     pub row: RowChange,
     pub record: ConflictRecord,
     pub sides: Sides,
-    pub is_conflict: bool,
+    pub is_recorded: bool,
     /// The table's policies may hide its row from the writer, so the write must not touch it.
     pub is_hidden: bool,
 }
@@ -154,6 +156,7 @@ impl Change {
             undated,
             deleted_at,
             is_conflict,
+            is_known,
         })
     }
 
@@ -196,8 +199,17 @@ impl Change {
 
 impl Meeting {
     pub fn decide(self, hint: &Hint, catalog: &Catalog) -> SqlResult<Decision> {
-        let Self { change, locked, theirs, mark, theirs_ms, undated, deleted_at, is_conflict } =
-            self;
+        let Self {
+            change,
+            locked,
+            theirs,
+            mark,
+            theirs_ms,
+            undated,
+            deleted_at,
+            is_conflict,
+            is_known,
+        } = self;
         let Change { code, key, before, ours, sides, .. } = change;
         let resolution = Resolution::in_force(&code.table, catalog)?;
         let strategy = resolution.as_ref().map(|known| known.strategy);
@@ -242,6 +254,12 @@ impl Meeting {
         let is_left_open = strategy.is_none_or(Strategy::leaves_open);
         record.is_open =
             (is_left_open && !is_agreed) || undecided.is_some() || outcome == "refused";
+        // An earlier merge has recorded the other side's change. A counter would otherwise have a record for each later write of a backlog.
+        let is_repeated = is_known
+            && outcome == "merged"
+            && before.is_some()
+            && !record.is_open
+            && strategy.is_some_and(|own| !own.goes_by_time(&conflict));
         // Each of the writers of the same row knows what is there, and goes on from it.
         let is_shared = is_conflict && is_agreed && keeps_theirs;
         let by = if is_shared {
@@ -265,7 +283,7 @@ impl Meeting {
             is_renewed,
             deleted_at,
         };
-        Ok(Decision { row, record, sides, is_conflict, is_hidden })
+        Ok(Decision { row, record, sides, is_recorded: is_conflict && !is_repeated, is_hidden })
     }
 }
 

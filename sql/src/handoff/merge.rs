@@ -150,7 +150,7 @@ impl Merge {
             let written = session.step(writing, timeout).await;
             refusal = refusal_of(written, session, attempt, failures).await?;
         }
-        for Decision { row, record, sides, is_conflict, .. } in decisions {
+        for Decision { row, record, sides, is_recorded, .. } in decisions {
             if let Some(reason) = &refusal {
                 met.push((record.refused(reason), sides));
                 continue;
@@ -160,7 +160,7 @@ impl Merge {
             {
                 self.marks.written.insert(row.key, mark);
             }
-            if is_conflict {
+            if is_recorded {
                 met.push((record, sides));
             }
         }

@@ -33,6 +33,8 @@ fn a_backlog_is_merged_once_over_a_link_that_breaks(site: Site) {
     till.until(PENDING, "0");
     assert_eq!(value(&mut chain.session, TOTAL), "710");
     await_copy(chain.shop, TOTAL, "710");
+    let recorded = value(&mut chain.session, "SELECT count(*) FROM shanghai.conflicts");
+    assert_eq!(recorded, "1", "the centre's one change is one conflict");
 }
 
 #[apply(simulated_cluster!)]
