@@ -966,7 +966,7 @@ const OWN: &[Spec] = &[
         "edge_away_max",
         "2592000000",
         Domain::Int { min: 1000, max: (1 << 45) - 1, unit: Unit::Milliseconds },
-        "Sets how long an edge node may be away before it is overdue.",
+        "Sets how long an edge node may be away before it is overdue, and how long deletions in its tables are remembered.",
     ),
 ];
 
