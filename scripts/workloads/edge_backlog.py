@@ -90,7 +90,6 @@ def run(programs: Programs) -> None:
             centre.session.query("ALTER SYSTEM SET gc_retention = '5s'")
             backlog.sell_alone(till, SALES, centre.keep_pace)
             centre.await_garbage_collection()
-            centre.session.query("ALTER SYSTEM RESET gc_retention")
             lines = (SALES + centre.sales) * LINES
             converge(centre, till, link, lines)
             # Without its link, the edge node can only answer from its own disk.

@@ -63,7 +63,7 @@ def start_cluster(binary: str, directory: Path, name: str, stack: ExitStack) -> 
     join = "--join=" + ",".join(f"127.0.0.1:{port}" for port in ports[1::3])
     members: Cluster = []
     for at in range(0, len(ports), 3):
-        members.append(Member(binary, directory / f"{name}{at}", ports[at : at + 3], join))
+        members.append(Member([binary], directory / f"{name}{at}", ports[at : at + 3], join))
         stack.callback(members[-1].kill)
     for member in members:
         wait_until(member.node.server, "min(cardinality(voters)) = 3 FROM shanghai.ranges")
