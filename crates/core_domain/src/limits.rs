@@ -66,6 +66,8 @@ listed_enum! {
         EdgePageBytes,
         /// Rows that one tally of such a page counts.
         EdgeTallyRows,
+        /// Changes of a backlog of provisional writes whose repeated conflicts are recorded.
+        RecordedChanges,
     }
 }
 
@@ -115,6 +117,7 @@ impl Limit {
             Self::CachePageKeys => 4,
             Self::EdgePageBytes => 1000,
             Self::EdgeTallyRows => 10,
+            Self::RecordedChanges => 10,
         }
     }
 }

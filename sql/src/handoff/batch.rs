@@ -46,6 +46,8 @@ pub(super) struct Batch<'a> {
     pub hints: &'a [Arc<Hint>],
     /// The earlier hints that these may be merged ahead of. `None` keeps the order.
     pub passed: Option<&'a DotSet>,
+    /// Once the other side has changed a counter, each later write of it is a conflict. Without this, only the first gets a record.
+    pub records_repeats: bool,
 }
 
 /// A tried hint that is in neither list waits for an earlier one.
@@ -201,7 +203,9 @@ async fn merge_in(
         session.abort().await;
         return Ok(outcome);
     }
-    let records = write_hints(session, &*kv, &unmerged, &newly_ahead, failures).await?;
+    let records =
+        write_hints(session, &*kv, &unmerged, &newly_ahead, batch.records_repeats, failures)
+            .await?;
     for origin in changed {
         if let Some(progress) = ledger.progress(origin)
             && !is_planted(PlantedBug::DrainedWithoutProgress)
@@ -251,13 +255,14 @@ async fn write_hints(
     kv: &dyn KvTransaction,
     hints: &[&Arc<Hint>],
     ahead: &DotSet,
+    records_repeats: bool,
     failures: &mut Failures,
 ) -> SqlResult<Vec<ConflictRecord>> {
     let mut records = Vec::new();
     if hints.is_empty() {
         return Ok(records);
     }
-    let mut merge = Merge::begin(session, kv, hints).await?;
+    let mut merge = Merge::begin(session, kv, hints, records_repeats).await?;
     let timeline = session.server().timeline();
     for hint in hints {
         let met = merge.bring_in(session, hint, &timeline, failures).await?;

@@ -62,7 +62,9 @@ pub(super) struct Decision {
     pub row: RowChange,
     pub record: ConflictRecord,
     pub sides: Sides,
-    pub is_recorded: bool,
+    pub is_conflict: bool,
+    /// An earlier merge has met the same change of the other side, and no value is lost.
+    pub is_repeated: bool,
     /// The table's policies may hide its row from the writer, so the write must not touch it.
     pub is_hidden: bool,
 }
@@ -254,7 +256,6 @@ impl Meeting {
         let is_left_open = strategy.is_none_or(Strategy::leaves_open);
         record.is_open =
             (is_left_open && !is_agreed) || undecided.is_some() || outcome == "refused";
-        // An earlier merge has recorded the other side's change. A counter would otherwise have a record for each later write of a backlog.
         let is_repeated = is_known
             && outcome == "merged"
             && before.is_some()
@@ -283,7 +284,7 @@ impl Meeting {
             is_renewed,
             deleted_at,
         };
-        Ok(Decision { row, record, sides, is_recorded: is_conflict && !is_repeated, is_hidden })
+        Ok(Decision { row, record, sides, is_conflict, is_repeated, is_hidden })
     }
 }
 

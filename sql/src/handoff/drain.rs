@@ -13,6 +13,7 @@ use super::gateway::Uplink;
 use super::held_back::HeldBack;
 use core_domain::blocking::suspendable;
 use core_domain::edge::LinkState;
+use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::services::{Blocker, Service, ToBlocker, Tracker};
 use core_domain::time::cluster_micros;
@@ -33,6 +34,8 @@ const ROUND_MAX: Duration = Duration::from_secs(10);
 const AHEAD_MAX: Duration = Duration::from_secs(4);
 /// After a hint that could not be merged, a batch has one hint. Each next one has so many times more.
 const GROWTH: usize = 8;
+/// After so many changes of one backlog, repeated conflicts get no record. Records are in the system range, which cannot split.
+const RECORDED_CHANGES_MAX: usize = 100_000;
 
 /// Brings provisional writes into their tables until the server is dropped.
 pub fn drain_hand_off(server: &Arc<Server>) {
@@ -51,11 +54,21 @@ struct Drain {
     /// While a hint waits for a lock.
     held: Option<HeldBack>,
     uplink: Uplink,
+    /// Changes that were merged since the backlog was last empty.
+    changes_merged: usize,
 }
 
 async fn run(server: Weak<Server>, tracker: Tracker) {
     let (failures, uplink) = (Failures::default(), Uplink::new());
-    let mut drain = Drain { tracker, oldest: None, was_stuck: false, failures, held: None, uplink };
+    let mut drain = Drain {
+        tracker,
+        oldest: None,
+        was_stuck: false,
+        failures,
+        held: None,
+        uplink,
+        changes_merged: 0,
+    };
     let (mut tidied, mut looked) = (Instant::now(), Instant::now());
     let mut tidying: Option<JoinHandle<()>> = None;
     loop {
@@ -142,7 +155,8 @@ impl Drain {
                 self.tracker.set_age(age(&hints[0]));
                 self.tracker.begin_step();
             }
-            let batch = Batch { hints: &hints, passed: None };
+            let batch =
+                Batch { hints: &hints, passed: None, records_repeats: self.records_repeats() };
             let outcome = self.merge(server, log, batch, is_oldest).await?;
             let left = backlog.settle(hints, &outcome);
             let mut blocker = left.has_waiting.then_some(Blocker::EarlierWrite);
@@ -162,10 +176,13 @@ impl Drain {
             self.was_stuck |= is_stuck;
             // Waiting for stuck origins must not use up the time of the others.
             if !is_stuck && began.elapsed() >= ROUND_MAX {
-                break;
+                return Ok(locked);
             }
             hints_max = if is_stuck { 1 } else { hints_max.saturating_mul(GROWTH) };
             hints = backlog.take(self.size(server, hints_max), None).await.map_err(unread)?;
+        }
+        if !self.was_stuck {
+            self.changes_merged = 0;
         }
         Ok(locked)
     }
@@ -186,7 +203,11 @@ impl Drain {
                 held.note_end();
                 break;
             }
-            let batch = Batch { hints: &hints, passed: Some(held.examined()) };
+            let batch = Batch {
+                hints: &hints,
+                passed: Some(held.examined()),
+                records_repeats: self.records_repeats(),
+            };
             let outcome = self.merge(server, log, batch, false).await?;
             held.note_ahead(&outcome.ahead);
             hints_max = match backlog.settle(hints, &outcome).failed {
@@ -216,10 +237,16 @@ impl Drain {
             Some(edge) => self.uplink.merge(server, edge, batch, failures).await?,
             None => merge_batch(server, batch, failures, tracker, None).await,
         };
+        let tried = batch.hints.iter().take(outcome.tried);
+        self.changes_merged += tried.map(|hint| hint.changes.len()).sum::<usize>();
         if !outcome.drained.is_empty() {
             log.drained(&outcome.drained).await;
         }
         Ok(outcome)
+    }
+
+    fn records_repeats(&self) -> bool {
+        self.changes_merged < Limit::RecordedChanges.of(RECORDED_CHANGES_MAX)
     }
 
     fn size(&self, server: &Server, hints_max: usize) -> Size {

@@ -147,7 +147,8 @@ async fn merge_request(
 ) -> Answer {
     let Request { hints, passed, failing } = request;
     let hints: Vec<Arc<Hint>> = hints.into_iter().map(Arc::new).collect();
-    let batch = Batch { hints: &hints, passed: passed.as_ref() };
+    // Edge nodes have backlogs every day, and the records of all are in the system range.
+    let batch = Batch { hints: &hints, passed: passed.as_ref(), records_repeats: false };
     let mut failures = Failures::from_ages(failing);
     tracker.begin_step();
     let mut outcome =

@@ -45,6 +45,8 @@ pub(super) struct Merge {
     marks: Marks,
     /// The transaction has only one hint.
     is_alone: bool,
+    /// As [`Batch::records_repeats`](super::batch::Batch::records_repeats).
+    records_repeats: bool,
 }
 
 /// The rows of one hint.
@@ -63,6 +65,7 @@ impl Merge {
         session: &mut Session,
         kv: &dyn KvTransaction,
         hints: &[&Arc<Hint>],
+        records_repeats: bool,
     ) -> SqlResult<Self> {
         let mut catalog = session.catalog().await?;
         let ids = storage_of(hints);
@@ -85,7 +88,8 @@ impl Merge {
             mappings.insert(id, Mapping::load(kv, id, &catalog, &server).await?);
         }
         let (ahead, marks) = (Ahead::default(), Marks::default());
-        let mut merge = Self { ctx, mappings, ahead, marks, is_alone: hints.len() == 1 };
+        let mut merge =
+            Self { ctx, mappings, ahead, marks, is_alone: hints.len() == 1, records_repeats };
         // All at once and in key order, as most transactions lock theirs. The order of the hints would cause many deadlocks.
         let rows = merge.keys_of(hints);
         if !rows.is_empty() {
@@ -150,7 +154,7 @@ impl Merge {
             let written = session.step(writing, timeout).await;
             refusal = refusal_of(written, session, attempt, failures).await?;
         }
-        for Decision { row, record, sides, is_recorded, .. } in decisions {
+        for Decision { row, record, sides, is_conflict, is_repeated, .. } in decisions {
             if let Some(reason) = &refusal {
                 met.push((record.refused(reason), sides));
                 continue;
@@ -160,7 +164,7 @@ impl Merge {
             {
                 self.marks.written.insert(row.key, mark);
             }
-            if is_recorded {
+            if is_conflict && (self.records_repeats || !is_repeated) {
                 met.push((record, sides));
             }
         }

@@ -2,6 +2,7 @@
 
 use super::cluster::{A, B, C, Cluster, Fault};
 use crate::value;
+use core_domain::limits::Limit;
 use simulator::script::{Site, apply, sleep};
 use simulator::simulated_cluster;
 use std::time::Duration;
@@ -48,6 +49,26 @@ fn resolution(session: &mut Session, table: &str, choice: &str) -> String {
         ),
     );
     format!("SELECT shanghai.resolve_conflict('{id}', '{choice}')")
+}
+
+#[apply(simulated_cluster!)]
+fn only_a_long_backlog_leaves_repeated_conflicts_unrecorded(site: Site) {
+    Limit::RecordedChanges.shrink();
+    let setup =
+        format!("CREATE TABLE t (id int PRIMARY KEY, n int) {SUMS}; INSERT INTO t VALUES (1, 0)");
+    let (mut cluster, mut writer) = start(site, &setup);
+    let mut records_after = |writes: usize, total: &str| -> usize {
+        let local = vec!["UPDATE t SET n = n + 1"; writes];
+        diverge(&mut cluster, &mut writer, &local, &["UPDATE t SET n = n + 1000"]);
+        let mut reader = merged(&cluster);
+        assert_eq!(value(&mut reader, "SELECT n FROM t"), total);
+        sleep(Duration::from_secs(10));
+        value(&mut reader, "SELECT count(*) FROM shanghai.conflicts").parse().unwrap()
+    };
+    // The batch that reaches the limit is still recorded.
+    let of_long = records_after(300, "1300");
+    assert!((10..200).contains(&of_long), "{of_long}");
+    assert_eq!(records_after(5, "2305"), of_long + 5);
 }
 
 #[apply(simulated_cluster!)]
