@@ -119,8 +119,11 @@ def first_product(sale: int) -> int:
     return sale * LINES % PRODUCTS
 
 
-def sell_alone(till: Member, sales: int, meanwhile: Callable[[int], None] = lambda _: None) -> int:
-    """Calls `meanwhile` with the number of each sale, outside the timing. Returns the sum of the products of all lines."""
+def sell_alone(till: Member, sales: int, meanwhile: Callable[[int], None] = lambda _: None, twin: Session | None = None) -> int:
+    """Calls `meanwhile` with the number of each sale, outside the timing. Returns the sum of the products of all lines.
+
+    `twin` is on an equal node without a backlog. Its first sales then stand for the till's, and take turns with the till's last.
+    """
     timed = max(1, min(TIMED_SALES, sales // 12))
     early: Times = defaultdict(list)
     late: Times = defaultdict(list)
@@ -136,7 +139,10 @@ def sell_alone(till: Member, sales: int, meanwhile: Callable[[int], None] = lamb
             restarts.append(time.monotonic() - began)
         memory = till.megabytes()
         for sale in range(start, end):
-            sell(session, sale, early if timed <= sale < 2 * timed else late if sale >= sales - timed else None)
+            is_early, is_late = twin is None and timed <= sale < 2 * timed, sale >= sales - timed
+            sell(session, sale, early if is_early else late if is_late else None)
+            if twin is not None and (twins_sale := sale - (sales - 2 * timed)) >= 0:
+                sell(twin, twins_sale, early if is_late else None)
             meanwhile(sale)
             if sale % 100 == 0:
                 memory = max(memory, till.megabytes())

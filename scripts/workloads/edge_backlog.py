@@ -1,6 +1,7 @@
 """The till of `backlog` on an edge node, while the centre writes, migrates and collects garbage. It returns over a link that keeps breaking."""
 
 import time
+from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -80,23 +81,26 @@ class Return:
 
 
 def run(programs: Programs) -> None:
-    with cluster(programs.binary, 1) as [node], Link(node) as link, TemporaryDirectory() as directory:
+    with cluster(programs.binary, 1) as [node], Link(node) as link, TemporaryDirectory() as directory, ExitStack() as stack:
         edge_nodes.load(node)
         centre = Centre(Session(node.server))
-        till = Member([programs.binary], Path(directory), free_ports(3), *link.flags)
-        try:
-            edge_nodes.await_copy(till)
-            link.cut()
-            centre.session.query("ALTER SYSTEM SET gc_retention = '5s'")
-            backlog.sell_alone(till, SALES, centre.keep_pace)
-            centre.await_garbage_collection()
-            lines = (SALES + centre.sales) * LINES
-            converge(centre, till, link, lines)
-            # Without its link, the edge node can only answer from its own disk.
-            link.cut()
-            check(centre, till, lines)
-        finally:
-            till.kill()
+        edges: list[Member] = []
+        for name in "till", "twin":
+            edges.append(Member([programs.binary], Path(directory, name), free_ports(3), *link.flags))
+            stack.callback(edges[-1].kill)
+            edge_nodes.await_copy(edges[-1])
+        till, twin = edges
+        link.cut()
+        centre.session.query("ALTER SYSTEM SET gc_retention = '5s'")
+        backlog.sell_alone(till, SALES, centre.keep_pace, twin.eventual_session())
+        # Its sales are never merged.
+        twin.kill()
+        centre.await_garbage_collection()
+        lines = (SALES + centre.sales) * LINES
+        converge(centre, till, link, lines)
+        # Without its link, the edge node can only answer from its own disk.
+        link.cut()
+        check(centre, till, lines)
 
 
 def converge(centre: Centre, till: Member, link: Link, lines: int) -> None:

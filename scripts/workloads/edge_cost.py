@@ -1,4 +1,7 @@
-"""What edge nodes cost their centre. One centre has twenty, half of them away, and takes turns with an equal centre that has none."""
+"""What edge nodes cost their centre. One centre has twenty, half of them away, and an equal centre has none.
+
+Each statement runs on both, in a random order. So both share the machine with the same work of the edge nodes.
+"""
 
 import random
 import statistics
@@ -44,31 +47,37 @@ class Centre:
         self.nodes = nodes
         edge_nodes.load(nodes[0])
         self.session = Session(nodes[0].server)
+        # Of the present round, by the name of the statement.
+        self.seconds: defaultdict[str, list[float]] = defaultdict(list)
         # For each round, by the name of the figure.
         self.milliseconds: defaultdict[str, list[float]] = defaultdict(list)
 
     def cpu_seconds(self) -> float:
         return sum(usage.cpu_seconds(node.pid) for node in self.nodes)
 
-    def time_of(self, sql: str) -> float:
-        return rounds.seconds_of(partial(self.session.query, sql))
+    def run(self, name: str, sql: str) -> None:
+        self.seconds[name].append(rounds.seconds_of(partial(self.session.query, sql)))
 
-    def commit(self) -> None:
-        update = "UPDATE stock SET n = n - 1 WHERE product = {}"
-        self.note("A commit", [self.time_of(update.format(random.randrange(PRODUCTS))) for _ in paced(COMMITS_PER_SECOND)])
+    def end_round(self) -> None:
+        for name, seconds in self.seconds.items():
+            self.milliseconds[f"{name}: median"].append(1000 * statistics.median(seconds))
+            self.milliseconds[f"{name}: 99th percentile"].append(1000 * statistics.quantiles(seconds, n=100, method="inclusive")[-1])
+        self.seconds.clear()
 
-    def migrate(self) -> None:
-        seconds: dict[str, list[float]] = {name: [] for name in MIGRATION}
-        for _ in paced(MIGRATIONS_PER_SECOND):
-            for name, sql in MIGRATION.items():
-                seconds[name].append(self.time_of(sql))
-            self.session.query(UNDO_MIGRATION)
-        for name, each in seconds.items():
-            self.note(name, each)
 
-    def note(self, name: str, seconds: list[float]) -> None:
-        self.milliseconds[f"{name}: median"].append(1000 * statistics.median(seconds))
-        self.milliseconds[f"{name}: 99th percentile"].append(1000 * statistics.quantiles(seconds, n=100, method="inclusive")[-1])
+def commit(centres: list[Centre]) -> None:
+    for _ in paced(COMMITS_PER_SECOND):
+        for centre in random.sample(centres, len(centres)):
+            centre.run("A commit", f"UPDATE stock SET n = n - 1 WHERE product = {random.randrange(PRODUCTS)}")
+
+
+def migrate(centres: list[Centre]) -> None:
+    for _ in paced(MIGRATIONS_PER_SECOND):
+        for name, sql in MIGRATION.items():
+            for centre in random.sample(centres, len(centres)):
+                centre.run(name, sql)
+        for centre in centres:
+            centre.session.query(UNDO_MIGRATION)
 
 
 def run(programs: Programs) -> None:
@@ -89,22 +98,18 @@ def run(programs: Programs) -> None:
 def measure(centre: Centre, plain: Centre, link: Link, connected: list[Session]) -> None:
     cores: dict[str, list[float]] = {IDLE: [], BUSY: []}
     bytes_per_second: dict[str, list[float]] = {IDLE: [], BUSY: []}
+    both, meters = [centre, plain], [centre.cpu_seconds, plain.cpu_seconds, link.bytes_passed]
     for _ in range(settings.ROUNDS):
-        for each in centre, plain:
+        for each in both:
             transfer_leaders(each.session, to_this_node=True)
-        meters = [centre.cpu_seconds, plain.cpu_seconds, link.bytes_passed]
-        cpu, plain_cpu, passed = rates_during(meters, partial(time.sleep, settings.SECONDS_EACH))
-        cores[IDLE].append((cpu - plain_cpu) / CONNECTED)
-        bytes_per_second[IDLE].append(passed / CONNECTED)
-
-        cpu, passed = rates_during([centre.cpu_seconds, link.bytes_passed], centre.commit)
-        [plain_cpu] = rates_during([plain.cpu_seconds], plain.commit)
-        cores[BUSY].append((cpu - plain_cpu) / CONNECTED)
-        bytes_per_second[BUSY].append(passed / CONNECTED)
-
-        centre.migrate()
+        for load, work in (IDLE, partial(time.sleep, settings.SECONDS_EACH)), (BUSY, partial(commit, both)):
+            cpu, plain_cpu, passed = rates_during(meters, work)
+            cores[load].append((cpu - plain_cpu) / CONNECTED)
+            bytes_per_second[load].append(passed / CONNECTED)
+        migrate(both)
         check_copies(centre, connected)
-        plain.migrate()
+        for each in both:
+            each.end_round()
 
     for name, with_edges in centre.milliseconds.items():
         report.record(Figure(name, "ms", Series(with_edges), Series(plain.milliseconds[name]), "With edge nodes", "Without"))
