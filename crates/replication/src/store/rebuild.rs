@@ -208,6 +208,10 @@ pub(crate) async fn run(store: Weak<Store>, tracker: Tracker) {
                 }
             }
         }
+        if let Err(error) = store.finish_rebuilds(&pending).await {
+            tracing::warn!(%error, "rebuild delayed");
+            failure = Some(error.to_blocker());
+        }
         match failure.or(obstacle.is_some().then_some(Blocker::UnavailableRange)) {
             Some(blocker) => tracker.end_attempt(Some(blocker)),
             None => tracker.progress(),
@@ -336,21 +340,35 @@ impl Store {
                 *replica.standing.write() = Standing::Applying { upto };
                 replica.seek_a_leader(true).await?;
             }
-            Standing::Applying { upto } if running.machine.applied() >= upto => {
-                let _changing = self.changing.lock().await;
-                if replica.is_stopped() {
-                    return Ok(None); // Removed: a mark would be its successor's.
-                }
-                // Not synced: it follows the entries in the write-ahead log.
-                let mut batch = WriteBatch::new();
-                batch.delete(Cf::Raft, format::key(range, Tag::Rebuilding));
-                self.engine().write(batch, false).map_err(storage_error)?;
-                self.rebuilds.completed.fetch_add(1, Ordering::Relaxed);
-                *replica.standing.write() = Standing::Intact;
-                tracing::info!(%range, "replica rebuilt");
-            }
             Standing::Copying { .. } | Standing::Applying { .. } | Standing::Intact => {}
         }
         Ok(None)
+    }
+
+    /// Removes the marks of those of `pending` that have applied up to their bounds.
+    async fn finish_rebuilds(&self, pending: &[Arc<Replica>]) -> Result<()> {
+        let has_applied = |replica: &&Arc<Replica>| {
+            let standing = *replica.standing.read();
+            matches!(standing, Standing::Applying { upto } if replica.running().machine.applied() >= upto)
+        };
+        let mut finished: Vec<_> = pending.iter().filter(has_applied).collect();
+        if finished.is_empty() {
+            return Ok(());
+        }
+        let _changing = self.changing.lock().await;
+        // The mark of a removed replica would be its successor's.
+        finished.retain(|replica| !replica.is_stopped() && has_applied(replica));
+        let mut batch = WriteBatch::new();
+        for replica in &finished {
+            batch.delete(Cf::Raft, format::key(replica.range(), Tag::Rebuilding));
+        }
+        // Synced: if a crash brought a mark back, the loss of another replica would leave too few intact ones.
+        self.engine().write(batch, true).map_err(storage_error)?;
+        for replica in finished {
+            self.rebuilds.completed.fetch_add(1, Ordering::Relaxed);
+            *replica.standing.write() = Standing::Intact;
+            tracing::info!(range = %replica.range(), "replica rebuilt");
+        }
+        Ok(())
     }
 }

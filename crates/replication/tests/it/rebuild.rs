@@ -77,6 +77,20 @@ async fn a_replica_that_lost_a_committed_entry_elects_no_leader_without_it() {
 }
 
 #[apply(simulated!)]
+async fn a_rebuilt_replica_stays_intact_after_a_crash() {
+    let (mut cluster, [_, damaged, _]) = three().await;
+    let older = copy_of(&*cluster.engines[&damaged]);
+    cluster.kill(damaged, 1).await;
+    revert(&mut cluster, damaged, older, Some(LossKind::Damaged)).await;
+    is_rebuilt(&cluster, damaged, "early").await;
+    let synced = Arc::new(cluster.engines[&damaged].copy_synced());
+    cluster.kill(damaged, 1).await;
+    revert(&mut cluster, damaged, synced, None).await;
+    let status = cluster.stores[&damaged].rebuild_status();
+    assert_eq!((status.pending, status.completed), (0, 0));
+}
+
+#[apply(simulated!)]
 async fn a_replica_that_lost_its_vote_does_not_follow_the_deposed_leader() {
     let (mut cluster, [deposed, a, b]) = three().await;
     let copies = [a, b].map(|node| copy_of(&*cluster.engines[&node]));
