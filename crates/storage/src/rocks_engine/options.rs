@@ -60,8 +60,12 @@ pub(super) fn family_options(cf: Cf, cache: &Cache, options: &RocksOptions) -> O
     table.set_partition_filters(true);
     table.set_metadata_block_size(16 << 10);
     table.set_pin_top_level_index_and_filter(true);
-    // A point read searches one block of versions, and decompresses it if it is not cached.
-    table.set_block_size(if cf == Cf::Data { 8 << 10 } else { 16 << 10 });
+    // A point read searches one block of versions or of provisional writes, and decompresses it if it is not cached.
+    table.set_block_size(match cf {
+        Cf::Local => 4 << 10,
+        Cf::Data => 8 << 10,
+        Cf::Lock | Cf::Txn | Cf::Raft => 16 << 10,
+    });
     table.set_format_version(5);
     let mut family = named_options(cf);
     match cf {
