@@ -488,8 +488,13 @@ async fn compare_replicas(session: &mut Session) -> session::Result<Vec<Vec<Stri
 
 /// Every node says so, and it is true. Conflicts and backups are the workloads' concern.
 async fn is_healthy(world: &World) -> Finding {
+    // The operator may have replaced or decommissioned the last machine there.
+    let is_leader_zone_empty = world.plan.settings.get("leader_localities").is_some_and(|zone| {
+        world.machines().iter().all(|machine| machine.locality.borrow().to_string() != *zone)
+    });
     for machine in world.machines() {
         let mut causes = inspect::health(machine).await?.causes;
+        causes.retain(|cause| !(is_leader_zone_empty && cause.kind == "leader_localities_unmet"));
         causes.retain(|cause| cause.kind != "open_conflicts" && !cause.kind.starts_with("backup_"));
         if let Some(cause) = causes.first() {
             return Err(format!("m{} reports {}: {}", machine.index, cause.kind, cause.message));
