@@ -66,6 +66,22 @@ impl Key {
         Self::table_prefix(TableId::new(group, 0))
     }
 
+    /// The key at which a range should begin, in place of this one. No stored key lies between the two.
+    ///
+    /// The end of table 255 is the prefix of table 256 without its last zero. A range between them would have no room for its
+    /// records, which lie beside the two keys after its first.
+    #[must_use]
+    pub fn to_boundary(&self) -> Key {
+        const TABLE_PREFIX_BYTES: usize = 1 + size_of::<u64>();
+        let bytes = self.as_slice();
+        match TABLE_PREFIX_BYTES.checked_sub(bytes.len()) {
+            Some(missing @ 1..=2) if bytes[0] == TABLE_PREFIX => {
+                Self::concat([bytes, &[0; 2][..missing]])
+            }
+            _ => self.clone(),
+        }
+    }
+
     /// The key that an advisory lock is taken on; nothing is ever stored under it:
     ///
     /// ```text

@@ -110,6 +110,7 @@ impl Rules {
 
     /// Replaces the rules within `span`, which must have an end.
     pub fn set(&mut self, span: Span, rule: Rule) {
+        let span = Span::new(span.start, span.end.to_boundary());
         let after = self.at(&span.end).clone();
         let covered = self.boundaries.range(&span.start..=&span.end).map(|(key, _)| key.clone());
         for key in covered.collect::<Vec<_>>() {
@@ -131,7 +132,8 @@ impl Rules {
 
     /// The rule of a table key.
     pub fn at(&self, key: &Key) -> &Rule {
-        let last = self.boundaries.range::<Key, _>((Unbounded, Included(key))).next_back();
+        let last =
+            self.boundaries.range::<Key, _>((Unbounded, Included(&key.to_boundary()))).next_back();
         last.map_or(&self.default, |(_, rule)| rule)
     }
 
@@ -148,13 +150,13 @@ impl Rules {
 
     /// Whether the keys just below `key` have another rule.
     pub fn is_boundary(&self, key: &Key) -> bool {
-        self.boundaries.contains_key(key)
+        self.boundaries.contains_key(&key.to_boundary())
     }
 
     /// The first key at which a range with `span` has to be split.
     pub fn boundary_within(&self, span: &Span) -> Option<&Key> {
-        let (next, _) =
-            self.boundaries.range::<Key, _>((Excluded(&span.start), Unbounded)).next()?;
+        let start = span.start.to_boundary();
+        let (next, _) = self.boundaries.range::<Key, _>((Excluded(&start), Unbounded)).next()?;
         span.contains(next).then_some(next)
     }
 }
@@ -165,6 +167,23 @@ mod tests {
 
     fn key(byte: u8) -> Key {
         Key::from(vec![byte])
+    }
+
+    #[test]
+    fn neighboring_tables_share_one_boundary() {
+        for number in [256, 65_536] {
+            let span = |number| Span::prefix(Key::table_prefix(crate::TableId::new(1, number)));
+            let (left, right) = (span(number - 1), span(number));
+            let mut rules = Rules::with_default(Rule::anywhere(3));
+            rules.set(left.clone(), Rule::anywhere(1));
+            rules.set(right.clone(), Rule::anywhere(5));
+            let both = Span::new(left.start, right.end.clone());
+            assert_eq!(rules.boundary_within(&both), Some(&right.start));
+            // Earlier releases made such a range.
+            let stored = Span::new(left.end, right.end);
+            assert_eq!(rules.boundary_within(&stored), None);
+            assert_eq!(rules.at(&stored.start).replicas, 5);
+        }
     }
 
     #[test]

@@ -40,12 +40,13 @@ impl Boundaries {
 
     /// Makes sure that a range begins at `key`, and that the boundary has `owner`.
     pub async fn make_boundary(&self, key: &Key, owner: Option<&Key>) -> KvResult<()> {
+        let key = &key.to_boundary();
         // A plain split leaves the boundary owned by its own key.
         let owners = (owner != Some(key)).then(|| owner.into_iter().cloned().collect::<Vec<_>>());
         let started = Instant::now();
         loop {
             let descriptor = self.coordinator.locate(key).await?;
-            let outcome = if descriptor.span.start == *key {
+            let outcome = if descriptor.span.start.to_boundary() == *key {
                 let Some(owner) = owner else { return Ok(()) };
                 self.change_owners(&descriptor, OwnerChange::Add(owner.clone())).await
             } else {
@@ -120,7 +121,9 @@ impl Boundaries {
                 Err(RangeError::WrongRange { .. }) => continue,
                 Err(error) => return Err(kv_error(descriptor.range, error)),
             }
-            if key.is_empty() || !(span.contains(&key) || key == span.end) {
+            if key.is_empty()
+                || !(span.contains(&key) || key.to_boundary() == span.end.to_boundary())
+            {
                 return Ok(());
             }
         }

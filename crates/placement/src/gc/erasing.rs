@@ -150,7 +150,7 @@ impl GarbageCollector {
         remnants: &Remnants,
     ) -> KvResult<()> {
         // With the range after it, whose boundary the span may own.
-        let end = if span.end.is_empty() { Key::MIN } else { span.end.next() };
+        let end = if span.end.is_empty() { Key::MIN } else { span.end.to_boundary().next() };
         let census = self.node.census(&Span::new(span.start.clone(), end)).await;
         if census.unavailable.is_empty() {
             remnants.lock().remove(&span);

@@ -527,3 +527,26 @@ async fn a_range_that_grows_is_split_by_itself_and_nobody_notices() {
     restart(&mut cluster).await;
     check(&cluster, &lines).await;
 }
+
+#[apply(simulated!)]
+async fn no_range_is_too_short_for_its_records() {
+    let cluster = Cluster::start(&[1]).await;
+    let kv = cluster.kv(1);
+    let table = |number| Span::prefix(Key::table_prefix(core_domain::TableId::new(1, number)));
+    for number in [255, 256] {
+        kv.split_apart(&table(number)).await.unwrap();
+    }
+    let starts = || -> Vec<Key> {
+        let replicas = cluster.nodes[&1].store.groups();
+        replicas.iter().map(|replica| replica.descriptor().span.start.clone()).collect()
+    };
+    assert!(starts().contains(&table(256).start) && !starts().contains(&table(255).end));
+
+    kv.split_at(&key("m").next().next()).await.unwrap();
+    let before = starts();
+    for near in [key("m"), key("m").next(), key("m").next().next().next()] {
+        let refusal = kv.split_at(&near).await.unwrap_err();
+        assert!(refusal.to_string().contains("too near"), "{refusal}");
+    }
+    assert_eq!(starts().len(), before.len());
+}

@@ -3,7 +3,8 @@
 use super::Replica;
 use crate::boundary::BoundaryCommand;
 use crate::command::{Applied, Body, Command};
-use crate::error::Result;
+use crate::descriptor::RangeDescriptor;
+use crate::error::{ReplicationError, Result};
 use core_domain::probes::CodeProbe;
 use core_domain::{Generation, Key, RangeId};
 use std::sync::Arc;
@@ -27,6 +28,19 @@ impl Replica {
         right: RangeId,
         owners: Option<Vec<Key>>,
     ) -> Result<Applied> {
+        let descriptor = self.descriptor();
+        // A range keeps records beside the two keys after its first.
+        let holds_records =
+            |half: &RangeDescriptor| half.span.contains(&half.span.start.next().next());
+        if descriptor.generation == generation
+            && let Some((left, right)) = descriptor.split(&at, right)
+            && !(holds_records(&left) && holds_records(&right))
+        {
+            return Err(ReplicationError::Refused(format!(
+                "{at} is too near a boundary of {}",
+                self.range
+            )));
+        }
         let body = match owners {
             None => Body::Split { at, right },
             Some(owners) => Body::Boundary(Box::new(BoundaryCommand::Split { at, right, owners })),
