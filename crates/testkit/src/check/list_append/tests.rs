@@ -257,7 +257,14 @@ fn random_serial_histories_with_one_read_turned_back_are_not_clean() {
 #[test]
 fn ten_thousand_transactions_take_a_moment() {
     let history = serial(1, 10_000);
-    let started = std::time::Instant::now();
+    // Processor time, which does not grow while other tests keep the machine busy.
+    let seconds_so_far = || {
+        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        let user_ticks = stat.rsplit_once(") ").unwrap().1.split(' ').nth(11).unwrap();
+        user_ticks.parse::<u64>().unwrap() / 100
+    };
+    let started = seconds_so_far();
     assert!(violations(&history, Model::STRICT_SERIALIZABLE).is_empty());
-    assert!(started.elapsed().as_secs() < 20, "{:?}", started.elapsed());
+    let seconds = seconds_so_far() - started;
+    assert!(seconds < 20, "{seconds} s");
 }
