@@ -51,6 +51,8 @@ fn load(results_min: usize) -> Load {
 /// Splits at `keys`, moves a replica and merges again, over and over. Every third round kills a node.
 async fn reshape(cluster: &mut Cluster, nodes: &Nodes, keys: [Key; 2]) -> Done {
     let (mut random, mut done, started) = (Random::new(seed()), Done::default(), Instant::now());
+    // A workload's key may look like the end of a table.
+    let keys = keys.map(|key| key.to_boundary());
     for round in 0.. {
         if started.elapsed() >= if done.is_enough() { DURATION } else { overtime::LIMIT } {
             break;
