@@ -64,6 +64,11 @@ pub enum DomainEvent {
     Job {
         description: String,
     },
+    /// A statement's plan became slower, or its pin was skipped. Needs [`Feature::StatementRules`](crate::version::Feature).
+    Plan {
+        /// It names the statement by its query id, and has none of its text.
+        description: String,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

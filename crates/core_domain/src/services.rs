@@ -59,6 +59,8 @@ listed_enum! {
         Gossip,
         ClusterMetadata,
         KeyRotation,
+        PlanHistory,
+        ResourceLimits,
     }
 }
 
@@ -93,6 +95,8 @@ impl Service {
             Self::Gossip => "gossip",
             Self::ClusterMetadata => "cluster_metadata",
             Self::KeyRotation => "key_rotation",
+            Self::PlanHistory => "plan_history",
+            Self::ResourceLimits => "resource_limits",
         }
     }
 

@@ -71,6 +71,12 @@ pub enum Feature {
     Undrop,
     /// Writes without a log entry. An older node would go on reading from a replica that was removed before them.
     UnloggedWrites,
+    /// Pinned plans and blocked statements, which an older node would ignore, and the reports of plan histories.
+    StatementRules,
+    /// Weights and limits of roles and databases, and the reports of their use.
+    ResourceLimits,
+    /// Keys that begin with a shard number. An older node would write them without it.
+    ShardedKeys,
 }
 
 impl Feature {
@@ -98,6 +104,9 @@ impl Feature {
             | Self::SchemaChangeJobs
             | Self::Undrop
             | Self::UnloggedWrites
+            | Self::StatementRules
+            | Self::ResourceLimits
+            | Self::ShardedKeys
             | Self::RequiredEncryption
             | Self::PreparedLimit => 9,
         }
@@ -126,6 +135,9 @@ impl fmt::Display for Feature {
             Self::SchemaChangeJobs => "jobs of schema changes",
             Self::Undrop => "statements that bring back dropped objects",
             Self::UnloggedWrites => "writes without a log entry",
+            Self::StatementRules => "pinned plans and blocked statements",
+            Self::ResourceLimits => "limits of roles and databases",
+            Self::ShardedKeys => "hash-sharded keys",
             Self::PreparedLimit => "limits on prepared transactions",
             Self::Grantors => "memberships with several grantors",
             Self::RequiredEncryption => "clusters that require encryption",

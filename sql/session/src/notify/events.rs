@@ -51,7 +51,8 @@ pub(crate) fn message(seen: &SeenEvent) -> Option<Message> {
         | DomainEvent::SettingChanged { .. }
         | DomainEvent::Audit { .. }
         | DomainEvent::Repair { .. }
-        | DomainEvent::Job { .. } => {
+        | DomainEvent::Job { .. }
+        | DomainEvent::Plan { .. } => {
             return None;
         }
     };
@@ -133,6 +134,10 @@ fn info(seen: &SeenEvent, rights: &Rights, catalog: &Catalog) -> EventInfo {
             ("job", description.clone())
         }
         DomainEvent::Job { .. } => ("job", "<insufficient privilege>".to_owned()),
+        DomainEvent::Plan { description } if rights.inherits(READ_ALL_STATS) => {
+            ("plan", description.clone())
+        }
+        DomainEvent::Plan { .. } => ("plan", "<insufficient privilege>".to_owned()),
         DomainEvent::Notified => ("notification", String::new()),
         DomainEvent::Analyzed => ("statistics", String::new()),
     };

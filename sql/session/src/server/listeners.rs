@@ -537,6 +537,7 @@ impl Server {
                     | DomainEvent::Audit { .. }
                     | DomainEvent::Repair { .. }
                     | DomainEvent::Job { .. }
+                    | DomainEvent::Plan { .. }
             ) =>
             {
                 self.events.keep(seen.clone())
