@@ -16,6 +16,9 @@
 //! NULL, so byte order is index order. An entry of a unique index with a NULL among its columns is
 //! keyed like one of a non-unique index, since NULLs do not collide (unless NULLS NOT DISTINCT).
 //!
+//! In a [hash-sharded](shards) index a shard byte comes before the columns, and byte order is index order only within a shard.
+//! Index entries hold a row key without that byte: [`RowKeys::suffix`] removes it, and [`RowKeys::of_suffix`] computes it again.
+//!
 //! If the index stores INCLUDE columns, each entry's value begins with them: the length of their part, and then for each its length
 //! plus one (zero is NULL) and its [payload](datum::codec). Lengths are LEB128.
 //!
@@ -28,12 +31,17 @@
 //!
 //! What keys do not do: hold a value exactly. `1.0` and `1.00` are one key; rows hold every column.
 
+mod shards;
+
+pub use shards::{Interval, ordered_part, shard_of};
+
 use crate::descriptor::table::{self, ROWS_INDEX};
 use crate::{Catalog, IndexDescriptor, Oid, Result, SequenceDescriptor, TableDescriptor};
 use core_domain::key::TABLE_KEY_HEADER;
 use core_domain::kv::Run;
 use core_domain::{Key, Span, Value};
 use datum::{Collator, ColumnType, Datum, SqlType, TypeContext, codec, memcmp};
+use shards::shard_byte;
 use sql_error::SqlError;
 use std::ops::Bound;
 
@@ -49,6 +57,9 @@ pub struct IndexKeys {
     included: Vec<(usize, SqlType)>,
     /// The prefix of the table's rows, to get from an entry to its row.
     rows: Key,
+    shards: Option<u8>,
+    /// Those of the table's rows.
+    row_shards: Option<u8>,
 }
 
 #[derive(Clone, Debug)]
@@ -91,6 +102,8 @@ impl RowKeys {
                 included: Vec::new(),
                 unique: true,
                 nulls_not_distinct: false,
+                shards: None,
+                row_shards: None,
             },
         };
         let row_id = || KeyColumn {
@@ -156,14 +169,28 @@ impl RowKeys {
         buf.into()
     }
 
-    /// Key spans over the primary key: [`IndexKeys::span`].
+    /// Key spans over the primary key: [`IndexKeys::interval`].
     pub fn keys(&self) -> &IndexKeys {
         &self.keys
     }
 
     /// The key's columns, as kept in index entries.
     pub fn suffix(key: &Key) -> &[u8] {
-        &key.as_slice()[TABLE_KEY_HEADER.min(key.len())..]
+        ordered_part(key.as_slice())
+    }
+
+    /// The reverse of [`suffix`](Self::suffix).
+    pub fn of_suffix(&self, suffix: &[u8]) -> Key {
+        self.keys.row_with(suffix)
+    }
+
+    /// The same in `key`, whose contents it replaces.
+    #[inline]
+    pub fn write_of_suffix(&self, suffix: &[u8], key: &mut Vec<u8>) {
+        key.clear();
+        key.extend_from_slice(self.keys.prefix.as_slice());
+        key.extend_from_slice(suffix);
+        self.keys.insert_shard(key);
     }
 }
 
@@ -190,6 +217,8 @@ impl IndexKeys {
             unique: index.unique,
             nulls_not_distinct: index.nulls_not_distinct,
             rows: Key::index_prefix(table.id, ROWS_INDEX),
+            shards: index.shards,
+            row_shards: table.shards_of(ROWS_INDEX),
         }
     }
 
@@ -209,13 +238,33 @@ impl IndexKeys {
             _ => 20,
         };
         let width: usize = self.columns.iter().take(columns).map(width).sum();
-        Vec::with_capacity(self.prefix.len() + width + more)
+        Vec::with_capacity(self.prefix.len() + usize::from(self.is_sharded()) + width + more)
     }
 
     fn write_columns(&self, row: &[Datum], key: &mut Vec<u8>) -> Result<()> {
         key.clear();
         key.extend_from_slice(self.prefix.as_slice());
-        self.columns.iter().try_for_each(|column| column.encode(&row[column.ordinal], key))
+        self.columns.iter().try_for_each(|column| column.encode(&row[column.ordinal], key))?;
+        self.insert_shard(key);
+        Ok(())
+    }
+
+    /// Completes a `key` that has the prefix and all columns.
+    #[inline]
+    fn insert_shard(&self, key: &mut Vec<u8>) {
+        if let Some(count) = self.shards {
+            key.insert(TABLE_KEY_HEADER, shard_byte(&key[TABLE_KEY_HEADER..], count));
+        }
+    }
+
+    #[inline]
+    fn row_with(&self, suffix: &[u8]) -> Key {
+        match self.row_shards {
+            None => Key::concat([self.rows.as_slice(), suffix]),
+            Some(count) => {
+                Key::concat([self.rows.as_slice(), &[shard_byte(suffix, count)], suffix])
+            }
+        }
     }
 
     /// The entry for a row, given its key and all its columns, with those of `TableDescriptor::with_keys_of`.
@@ -241,7 +290,7 @@ impl IndexKeys {
         row_key: &[u8],
         buffer: &'b mut Vec<u8>,
     ) -> Result<(&'b [u8], &'b [u8])> {
-        let suffix = row_key.get(TABLE_KEY_HEADER..).unwrap_or_default();
+        let suffix = ordered_part(row_key);
         let exclusive = self.write_key(row, suffix, buffer)?;
         let key_bytes = buffer.len();
         self.write_value(row, exclusive.then_some(suffix), buffer);
@@ -320,7 +369,7 @@ impl IndexKeys {
     pub fn row_key(&self, entry: impl AsRef<[u8]>, value: &[u8]) -> Result<Key> {
         let (entry, (_, value)) = (entry.as_ref(), self.split_value(value));
         let suffix = if value.is_empty() {
-            let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
+            let mut rest = ordered_part(entry);
             for column in &self.columns {
                 let (desc, first) = (column.descending, column.nulls_first);
                 memcmp::skip(&column.ty.ty, desc, first, &mut rest)
@@ -330,7 +379,7 @@ impl IndexKeys {
         } else {
             value
         };
-        Ok(Key::concat([self.rows.as_slice(), suffix]))
+        Ok(self.row_with(suffix))
     }
 
     /// The entry's columns, in index order. Exact only where [`memcmp::is_lossless`].
@@ -338,7 +387,7 @@ impl IndexKeys {
     /// # Errors
     /// XX001 for bytes that are no entry of this index.
     pub fn decode(&self, entry: &Key) -> Result<Vec<Datum>> {
-        let mut rest = entry.as_slice().get(TABLE_KEY_HEADER..).unwrap_or_default();
+        let mut rest = ordered_part(entry.as_slice());
         let decode =
             |column: &KeyColumn| column.decode(&mut rest).map_err(|e| corrupt_key(entry, &e));
         self.columns.iter().map(decode).collect()
@@ -349,7 +398,7 @@ impl IndexKeys {
     /// # Errors
     /// XX001 for bytes that are no entry of this index.
     pub fn decode_into(&self, entry: &[u8], ordinals: &[usize], row: &mut [Datum]) -> Result<()> {
-        let mut rest = entry.get(TABLE_KEY_HEADER..).unwrap_or_default();
+        let mut rest = ordered_part(entry);
         for column @ KeyColumn { ordinal, ty, descending, nulls_first, .. } in &self.columns {
             let read = match ordinals.contains(ordinal) {
                 true => column.decode(&mut rest).map(|own| row[*ordinal] = own),
@@ -382,13 +431,60 @@ impl IndexKeys {
     /// Encoded leading columns: the full key, if there are as many values as columns.
     ///
     /// # Errors
-    /// Values that a key cannot hold.
+    /// Values that a key cannot hold. In a sharded index, fewer values than columns: their entries have no common prefix.
     pub fn prefix_of(&self, values: &[Datum]) -> Result<Key> {
+        if self.is_sharded() && values.len() < self.columns.len() {
+            return Err(SqlError::internal("a part of a sharded key has no prefix"));
+        }
+        let mut buf = self.unsharded_prefix_of(values)?;
+        self.insert_shard(&mut buf);
+        Ok(buf.into())
+    }
+
+    #[inline]
+    fn unsharded_prefix_of(&self, values: &[Datum]) -> Result<Vec<u8>> {
         let mut buf = self.begin(values.len(), 0);
         for (column, value) in self.columns.iter().zip(values) {
             column.encode(value, &mut buf)?;
         }
-        Ok(buf.into())
+        Ok(buf)
+    }
+
+    /// The spans of the entries whose leading columns equal `values`, ascending.
+    ///
+    /// # Errors
+    /// Values that a key cannot hold.
+    pub fn spans_of(&self, values: &[Datum]) -> Result<Vec<Span>> {
+        let mut spans = Vec::with_capacity(1);
+        self.push_spans(self.interval(values, None)?, &mut spans);
+        Ok(spans)
+    }
+
+    /// In each shard, the key that divides the entries before `values` from the others.
+    ///
+    /// # Errors
+    /// Values that a key cannot hold.
+    pub fn boundaries_at(&self, values: &[Datum]) -> Result<Vec<Key>> {
+        let mut spans = Vec::new();
+        self.push_spans(Interval { only_shard: None, ..self.interval(values, None)? }, &mut spans);
+        Ok(spans.into_iter().map(|span| span.start).collect())
+    }
+
+    /// The entries whose first column has none of `values`. Some of the intervals may be empty.
+    ///
+    /// # Errors
+    /// Values that a key cannot hold.
+    pub fn gaps(&self, values: &[Datum]) -> Result<Vec<Interval>> {
+        let prefix = |value| self.unsharded_prefix_of(std::slice::from_ref(value)).map(Key::from);
+        let mut taken: Vec<Key> = values.iter().map(prefix).collect::<Result<_>>()?;
+        taken.sort_unstable();
+        taken.dedup();
+        let (Span { mut start, end }, mut gaps) = (self.all(), Vec::new());
+        for span in taken.into_iter().map(Span::prefix) {
+            gaps.push(Interval::of(Span::new(std::mem::replace(&mut start, span.end), span.start)));
+        }
+        gaps.push(Interval::of(Span::new(start, end)));
+        Ok(gaps)
     }
 
     /// The entries whose leading columns equal `equal` and, if `range` is given, whose next column
@@ -397,14 +493,16 @@ impl IndexKeys {
     ///
     /// # Errors
     /// Values that a key cannot hold.
-    pub fn span(
+    pub fn interval(
         &self,
         equal: &[Datum],
         range: Option<(Bound<&Datum>, Bound<&Datum>)>,
-    ) -> Result<Span> {
-        let prefix = self.prefix_of(equal)?;
+    ) -> Result<Interval> {
+        let prefix = Key::from(self.unsharded_prefix_of(equal)?);
         let (Some((lower, upper)), Some(column)) = (range, self.columns.get(equal.len())) else {
-            return Ok(Span::prefix(prefix));
+            let count = self.shards.filter(|_| equal.len() >= self.columns.len());
+            let only_shard = count.map(|count| shard_byte(ordered_part(prefix.as_slice()), count));
+            return Ok(Interval { unsharded: Span::prefix(prefix), only_shard });
         };
         // In a descending column, large values come first.
         let (first, last) = if column.descending { (upper, lower) } else { (lower, upper) };
@@ -427,9 +525,9 @@ impl IndexKeys {
         };
         // An empty range must not become one that wraps round.
         if !end.is_empty() && end < start {
-            return Ok(Span::new(start.clone(), start));
+            return Ok(Interval::of(Span::new(start.clone(), start)));
         }
-        Ok(Span::new(start, end))
+        Ok(Interval::of(Span::new(start, end)))
     }
 }
 
@@ -508,6 +606,10 @@ pub fn readable(key: &Key, catalog: &Catalog) -> String {
     };
     text.push_str(&format!("/{}", index.name));
     let mut rest = &key.as_slice()[TABLE_KEY_HEADER..];
+    if let Some(shard) = index.shards.and(shard_of(key.as_slice())) {
+        text.push_str(&format!("/shard {shard}"));
+        rest = ordered_part(key.as_slice());
+    }
     let columns = IndexKeys::new(table, index).columns;
     for column in columns.into_iter().filter(|_| index.is_ordered()) {
         if rest.is_empty() {

@@ -101,7 +101,7 @@ pub use descriptor::table::{
 pub use descriptor::table_options::TableOptions;
 pub use descriptor::{
     collation, definitions, event_trigger, expiry, extension, inheritance, operator, partition,
-    policy, publication, routine, statistics_object, text_search, trigger, types,
+    policy, publication, routine, shards, statistics_object, text_search, trigger, types,
 };
 pub use options::{TABLE_OPTIONS, has_effect};
 pub use privileges::Rights;

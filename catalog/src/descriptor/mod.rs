@@ -21,6 +21,7 @@ pub mod policy;
 pub mod publication;
 pub mod relation;
 pub mod routine;
+pub mod shards;
 pub mod statistics_object;
 pub mod table;
 pub(crate) mod table_options;

@@ -197,12 +197,15 @@ pub struct IndexDescriptor {
     /// It was created ON ONLY a partitioned table, and some partition has no index attached to it yet.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_partitions: bool,
-    /// `WITH (...)` as given. They change nothing, and are kept for dumps and schema tools.
+    /// `WITH (...)` as given, for dumps and schema tools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub options: Vec<(String, String)>,
     /// For the index of a key WITHOUT OVERLAPS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub temporal: Option<TemporalKey>,
+    /// Its keys begin with one of so many shard numbers: see [`crate::keys`]. From format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u8>,
 }
 
 /// A key WITHOUT OVERLAPS. It is stored and enforced as an exclusion constraint, with `&&` on its last column and `=` on

@@ -293,7 +293,7 @@ impl Table {
         let equal: Result<Vec<Datum>, _> =
             words[1..].iter().zip(&types).map(|(w, ty)| parse(w, ty)).collect();
         let equal = equal?;
-        let span = if has_range {
+        let interval = if has_range {
             let ty = &types[equal.len()];
             let read = |bound: Bound<String>| -> Result<Bound<Datum>, Box<dyn Error>> {
                 Ok(match bound {
@@ -303,12 +303,16 @@ impl Table {
                 })
             };
             let (lower, upper) = (read(range.0)?, read(range.1)?);
-            keys.span(&equal, Some((lower.as_ref(), upper.as_ref())))?
+            keys.interval(&equal, Some((lower.as_ref(), upper.as_ref())))?
         } else {
-            keys.span(&equal, None)?
+            keys.interval(&equal, None)?
         };
         let tail = |key: &Key| hex(&key.as_slice()[13.min(key.len())..]);
-        Ok(format!("{} .. {}", tail(&span.start), tail(&span.end)))
+        let mut spans = Vec::new();
+        keys.push_spans(interval, &mut spans);
+        let line =
+            |span: &core_domain::Span| format!("{} .. {}", tail(&span.start), tail(&span.end));
+        Ok(Vec::from_iter(spans.iter().map(line)).join("\n"))
     }
 }
 

@@ -4,11 +4,12 @@
 //! order. Of a filter it tests only what needs no decoding; it takes no locks.
 
 mod entry_filter;
+mod page;
 mod search;
 
 pub use entry_filter::EntryFilter;
 
-use crate::displaced::{self, Shown};
+use crate::displaced::{self, OldRow, Shown};
 use crate::execution::ExecContext;
 use crate::hits::{Hit, Hits};
 use crate::inverted::{Merge, Recheck};
@@ -17,10 +18,13 @@ use crate::profile::ReadCounts;
 use crate::stored_filter::StoredFilter;
 use crate::table_code::TableCode;
 use crate::vector_index;
+use catalog::keys::{IndexKeys, ordered_part};
 use catalog::table::ROWS_INDEX;
-use core_domain::{Key, KvResult, PackedRows, Pushdown, ReadAt, ScanOptions, Span, Value};
+use core_domain::{Key, KvResult, PackedRows, ReadAt, ScanOptions, Span, Value};
 use datum::Datum;
 use expr::{EvalContext, Expr, Needs};
+use page::{Page, PageReader};
+use plan::access::shard_merge::ShardMerge;
 use plan::access::spans::{self, KeyValues};
 use plan::{Access, KeyRange};
 use sql_base::Row;
@@ -35,9 +39,8 @@ const PAGE_ROWS: usize = 1000;
 const FETCHED_BYTES_MAX: usize = 8 << 20;
 /// So few keys are fetched without a look at the table's statistics.
 const FEW_KEYS: usize = 8;
-/// A page ends after this many bytes, or spans.
+/// A page ends after this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
-const PAGE_SPANS: usize = 1024;
 /// A page reads at most so many more entries for the sake of an OFFSET.
 const SKIPPED_ENTRIES_MAX: usize = 8192;
 
@@ -86,6 +89,8 @@ pub struct Cursor {
     index: Option<usize>,
     source: Source,
     reverse: bool,
+    /// It reads its spans in all shards of the index at once, and gives their keys in the index's order.
+    merges_shards: bool,
     covering: bool,
     /// What was asked of a secondary index, ascending.
     asked: Vec<Span>,
@@ -117,6 +122,8 @@ enum Source {
     /// Whole keys of the index.
     Points(VecDeque<Key>),
     Spans(VecDeque<Span>),
+    /// Spans in several shards, from the first read on.
+    Shards(Box<ShardMerge<OldRow>>),
     /// The branches of a union, until they have been read.
     Branches(Vec<Cursor>),
     /// The keys that those have found, and the displaced rows among theirs.
@@ -143,7 +150,8 @@ impl Cursor {
             cursor.asked = match &cursor.source {
                 Source::Points(keys) => keys.iter().cloned().map(Span::point).collect(),
                 Source::Spans(spans) => spans.iter().cloned().collect(),
-                Source::Branches(_)
+                Source::Shards(_)
+                | Source::Branches(_)
                 | Source::Merged { .. }
                 | Source::Postings(..)
                 | Source::Nearest(_) => Vec::new(),
@@ -170,7 +178,7 @@ impl Cursor {
                 let keys = code.row_keys.keys();
                 let found =
                     rows.filter_map(|row| KeyValues { keys, row, eval }.key(key).transpose());
-                Source::Points(in_order(found.collect::<Result<_, _>>()?, false))
+                Source::Points(in_order(found.collect::<Result<_, _>>()?, keys, false))
             }
             Access::Index { range, covering } => {
                 let cursor = Self::of_range(range, code, rows, eval, read_at)?;
@@ -196,11 +204,11 @@ impl Cursor {
         read_at: ReadAt,
     ) -> SqlResult<Self> {
         let index = (range.index != ROWS_INDEX).then(|| position(code, range.index)).transpose()?;
-        let keys = index.map_or(code.row_keys.range_keys(), |at| &code.indexes[at].keys);
+        let keys = keys_of(code, index);
         let source = if range.is_unique {
             let mut points = Vec::new();
             rows.try_for_each(|row| KeyValues { keys, row, eval }.points(range, &mut points))?;
-            Source::Points(in_order(points, range.reverse))
+            Source::Points(in_order(points, keys, range.reverse))
         } else {
             let mut found = Vec::new();
             rows.try_for_each(|row| KeyValues { keys, row, eval }.spans(range, &mut found))?;
@@ -214,6 +222,7 @@ impl Cursor {
         let is_sequential = index.is_none() && range.is_everything();
         Ok(Self {
             reverse: range.reverse,
+            merges_shards: keys.is_sharded() && (range.merges_shards || !is_sequential),
             is_sequential,
             ..Self::new(code, index, source, read_at)
         })
@@ -227,6 +236,7 @@ impl Cursor {
             index,
             source,
             reverse: false,
+            merges_shards: false,
             covering: false,
             asked,
             filter: None,
@@ -251,19 +261,24 @@ impl Cursor {
         values: &[Datum],
         read_at: ReadAt,
     ) -> SqlResult<Self> {
-        let span = code.indexes[index].keys.span(values, None)?;
-        Ok(Self::new(code, Some(index), Source::Spans([span].into()), read_at))
+        let spans = code.indexes[index].keys.spans_of(values)?;
+        let merges_shards = spans.len() > 1;
+        Ok(Self {
+            merges_shards,
+            ..Self::new(code, Some(index), Source::Spans(spans.into()), read_at)
+        })
     }
 
-    /// Rows whose leading key columns equal `values`; all rows if there are none.
+    /// Rows whose leading key columns equal `values`; all rows, in the order in which they are stored, if there are none.
     pub fn by_key_prefix(
         code: &Arc<TableCode>,
         values: &[Datum],
         read_at: ReadAt,
     ) -> SqlResult<Self> {
-        let span = code.row_keys.keys().span(values, None)?;
-        let cursor = Self::new(code, None, Source::Spans([span].into()), read_at);
-        Ok(Self { is_sequential: values.is_empty(), ..cursor })
+        let spans = code.row_keys.keys().spans_of(values)?;
+        let merges_shards = spans.len() > 1;
+        let cursor = Self::new(code, None, Source::Spans(spans.into()), read_at);
+        Ok(Self { is_sequential: values.is_empty(), merges_shards, ..cursor })
     }
 
     /// EXPLAIN ANALYZE will show its reads as those of `owner`, a part of the statement's plan.
@@ -339,13 +354,16 @@ impl Cursor {
             }
         }
         all.source = match all.source {
-            Source::Points(keys) => Source::Points(in_order(keys.into(), false)),
+            Source::Points(keys) => {
+                Source::Points(in_order(keys.into(), keys_of(&all.code, all.index), false))
+            }
             Source::Spans(spans) => {
                 let mut spans = Vec::from(spans);
                 spans::merge(&mut spans);
                 Source::Spans(spans.into())
             }
-            Source::Branches(_)
+            Source::Shards(_)
+            | Source::Branches(_)
             | Source::Merged { .. }
             | Source::Postings(..)
             | Source::Nearest(_) => return None,
@@ -360,7 +378,9 @@ impl Cursor {
 
     /// Whether it scans a secondary index, and fetches the rows of its entries.
     pub(crate) fn fetches_rows(&self) -> bool {
-        self.index.is_some() && !self.covering && matches!(self.source, Source::Spans(_))
+        self.index.is_some()
+            && !self.covering
+            && matches!(self.source, Source::Spans(_) | Source::Shards(_))
     }
 
     /// Removes the spans that are left to read, if that is how it reads.
@@ -368,6 +388,7 @@ impl Cursor {
         match &mut self.source {
             Source::Spans(spans) => std::mem::take(spans).into(),
             Source::Points(_)
+            | Source::Shards(_)
             | Source::Branches(_)
             | Source::Merged { .. }
             | Source::Postings(..)
@@ -417,6 +438,9 @@ impl Cursor {
             Source::Spans(spans) => {
                 spans.iter().any(|span| ctx.displaced_in(span, self.read_at).is_some())
             }
+            Source::Shards(_) => {
+                ctx.displaced_in(&keys_of(&self.code, self.index).all(), self.read_at).is_some()
+            }
             Source::Branches(branches) => {
                 branches.iter().any(|branch| branch.may_meet_displaced(ctx))
             }
@@ -436,6 +460,7 @@ impl Cursor {
             _ if self.unread.is_some() => false,
             Source::Points(keys) => keys.is_empty(),
             Source::Spans(spans) => spans.is_empty(),
+            Source::Shards(merge) => merge.is_at_end(),
             Source::Branches(_) => false,
             Source::Postings(merge, _) => merge.is_at_end(),
             Source::Nearest(scan) => scan.is_at_end(),
@@ -510,12 +535,17 @@ impl Cursor {
             // A key may stand for two rows, which only a scan shows.
             let Source::Points(keys) = &mut self.source else { return Ok(None) };
             self.source = Source::Spans(keys.drain(..).map(Span::point).collect());
+            self.merges_shards = keys_of(&self.code, self.index).is_sharded();
         }
         let count = match &self.source {
             Source::Points(keys) | Source::Merged { keys, .. } => {
                 self.keys_to_fetch(ctx, keys.len())
             }
-            Source::Spans(_) | Source::Branches(_) | Source::Postings(..) | Source::Nearest(_) => 0,
+            Source::Spans(_)
+            | Source::Shards(_)
+            | Source::Branches(_)
+            | Source::Postings(..)
+            | Source::Nearest(_) => 0,
         };
         let page = |keys: &mut VecDeque<Key>| keys.drain(..count).collect();
         let mut hits = match &mut self.source {
@@ -530,7 +560,9 @@ impl Cursor {
                 hits.append(&Hits::new(self.get(ctx, keys).await?, None));
                 hits
             }
-            Source::Spans(_) | Source::Branches(_) => self.scan(ctx, rows_max).await?,
+            Source::Spans(_) | Source::Shards(_) | Source::Branches(_) => {
+                self.scan(ctx, rows_max).await?
+            }
             Source::Postings(..) => Box::pin(self.search(ctx, rows_max)).await?,
             Source::Nearest(_) => Box::pin(self.nearest(ctx, rows_max)).await?,
         };
@@ -599,7 +631,8 @@ impl Cursor {
             }
             self.counts += branch.counts;
         }
-        self.source = Source::Merged { keys: in_order(keys, false), displaced, _kept: kept };
+        let keys = in_order(keys, self.code.row_keys.keys(), false);
+        self.source = Source::Merged { keys, displaced, _kept: kept };
         Ok(())
     }
 
@@ -616,44 +649,26 @@ impl Cursor {
         let rows_max = rows_max.saturating_add(skipped_max.min(SKIPPED_ENTRIES_MAX));
         let (read_at, reverse) = (self.read_at, self.reverse);
         let options = ScanOptions { read_at, reverse, rows_max, bytes_max: PAGE_BYTES };
-        let Source::Spans(spans) = &mut self.source else { return Ok(Hits::default()) };
-        if let Some(displaced) = spans.front().and_then(|span| ctx.displaced_in(span, read_at)) {
-            self.counts.requests += 1;
-            let (shown, rest) = Box::pin(displaced.scan(&*ctx.txn, &spans[0], options)).await?;
-            spans.pop_front();
-            rest.into_iter().for_each(|rest| spans.push_front(rest));
-            return Box::pin(self.resolve_shown(ctx, shown)).await;
+        if let (true, Source::Spans(spans)) = (self.merges_shards, &self.source) {
+            let shards = keys_of(&self.code, self.index).spans_by_shard(spans.iter());
+            if shards.len() > 1 {
+                self.source = Source::Shards(Box::new(ShardMerge::new(shards, reverse)));
+            }
         }
-        let later = spans.iter().take(PAGE_SPANS).skip(1);
-        let count = 1 + later.take_while(|span| ctx.displaced_in(span, read_at).is_none()).count();
         // A pushdown would drop the columns that only the recheck reads.
         let pushes_down = self.index.is_none() && self.recheck.is_none();
-        let pushdown =
-            self.filter.as_deref().filter(|_| pushes_down).map(|own| own as &dyn Pushdown);
-        let asked = &spans.make_contiguous()[..count];
-        let known = self
-            .prefetched
-            .as_ref()
-            .filter(|_| !self.records)
-            .and_then(|own| own.page(asked, &options));
-        let page = match known {
-            Some(page) => page,
-            None => {
-                let page = ctx.txn.scan_spans(asked, options, pushdown).await?;
-                self.counts.requests += 1;
-                self.counts.keys += page.rows.len() as u64 + page.dropped;
-                if let Some(prefetched) = self.prefetched.as_ref().filter(|_| self.records) {
-                    prefetched.add_page(asked, reverse, &page)?;
-                }
-                page
-            }
+        let filter = self.filter.as_deref().filter(|_| pushes_down);
+        let (prefetched, records) = (self.prefetched.as_deref(), self.records);
+        let reader = PageReader { ctx, options, filter, prefetched, records };
+        let page = match &mut self.source {
+            Source::Spans(spans) => reader.read(spans, &mut self.counts).await?,
+            Source::Shards(merge) => Box::pin(reader.read_merged(merge, &mut self.counts)).await?,
+            _ => return Ok(Hits::default()),
         };
-        spans.drain(..page.finished);
-        if let Some(rest) = page.rest {
-            spans[0] = rest;
-        }
-        self.counts.removed += page.dropped;
-        let mut entries = page.rows;
+        let mut entries = match page {
+            Page::Stored(entries) => entries,
+            Page::WithDisplaced(shown) => return Box::pin(self.resolve_shown(ctx, shown)).await,
+        };
         if skips_entries {
             let mut rest = PackedRows::default();
             entries.iter().skip(skipped_max).for_each(|(key, value)| rest.push(key, value));
@@ -769,13 +784,23 @@ impl Cursor {
 }
 
 /// Each key once and in the index's order, in which they may also be locked.
-fn in_order(mut keys: Vec<Key>, reverse: bool) -> VecDeque<Key> {
-    keys.sort_unstable();
+fn in_order(mut keys: Vec<Key>, index: &IndexKeys, reverse: bool) -> VecDeque<Key> {
+    match index.is_sharded() {
+        true => {
+            keys.sort_unstable_by(|a, b| ordered_part(a.as_slice()).cmp(ordered_part(b.as_slice())))
+        }
+        false => keys.sort_unstable(),
+    }
     keys.dedup();
     if reverse {
         keys.reverse();
     }
     keys.into()
+}
+
+/// Those of a secondary index by its position, or else of the rows.
+fn keys_of(code: &TableCode, index: Option<usize>) -> &IndexKeys {
+    index.map_or(code.row_keys.range_keys(), |at| &code.indexes[at].keys)
 }
 
 fn position(code: &TableCode, id: catalog::IndexId) -> SqlResult<usize> {

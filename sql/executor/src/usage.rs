@@ -49,6 +49,11 @@ impl Counters {
         add(&self.deleted, deleted);
     }
 
+    /// Rows that were inserted or updated.
+    pub fn written_rows(&self) -> u64 {
+        self.inserted.load(Relaxed) + self.updated.load(Relaxed)
+    }
+
     fn read(&self, read: impl Fn(&AtomicU64) -> u64) -> RelationUsage {
         RelationUsage {
             scans: read(&self.scans),

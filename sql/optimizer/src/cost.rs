@@ -11,6 +11,8 @@ pub(crate) const LONE_SEEK: f64 = 8.0;
 pub(crate) const SCANNED_ROW: f64 = 0.6;
 /// One entry of a secondary index.
 pub(crate) const SCANNED_ENTRY: f64 = 0.45;
+/// One row or entry that is merged with those of other shards.
+pub(crate) const MERGED_ROW: f64 = 0.15;
 /// One key among many that are read together.
 pub(crate) const GET: f64 = 2.0;
 /// Reading and decompressing a block that is not cached, for a key or a seek.

@@ -177,9 +177,10 @@ async fn last_number(
     let ascends = sequence.increment > 0;
     let limit = first_placeholder(sequence, &table.columns[ordinal].ty.ty);
     let order = match table.row_key() {
-        RowKey::PrimaryKey(index) => {
-            index.columns.first().filter(|key| key.column == column.column)
-        }
+        RowKey::PrimaryKey(index) => index
+            .columns
+            .first()
+            .filter(|key| key.column == column.column && index.shards.is_none()),
         RowKey::Hidden => None,
     };
     let options = ScanOptions {

@@ -13,6 +13,7 @@ mod key_equality;
 mod like;
 pub mod not_null;
 pub mod partition;
+mod shards;
 pub mod trigger;
 pub mod typed;
 
@@ -356,6 +357,7 @@ fn attach_index(
         return Err(SqlError::new("0A000", what));
     }
     settle_method(change, &table, &mut index)?;
+    index.shards = shards::requested(change, &index)?;
     collation::settle_collations(change, &table, &mut index);
     key_equality::check_key_equality(change, &table, &index)?;
     index.oid = change.allocate_oid();
@@ -633,7 +635,9 @@ pub fn set_index_options(
         index_method::check_vector_options(index)?;
     }
     change.put_table(table);
-    Ok(())
+    let mut of_shards = options.to_vec();
+    of_shards.retain(|(name, _)| name == catalog::shards::OPTION);
+    if of_shards.is_empty() { Ok(()) } else { shards::reshard(change, oid, &of_shards) }
 }
 
 fn check_options(change: &mut CatalogChange, table: &TableDescriptor) -> Result<()> {

@@ -6,7 +6,7 @@
 //! alter index t_a split at values ('m')        entries below 'm' | from 'm' on
 //! ```
 //!
-//! Values are the leading columns of a key, as many as one likes, and are converted as INSERT does.
+//! Values are the leading columns of a key, as many as one likes, and are converted as INSERT does. A sharded key is split in each shard.
 
 use crate::planned::{planned, skip};
 use crate::query::scalar::bind_expr;
@@ -100,7 +100,7 @@ fn split_keys(
         for (ast, ordinal) in row.iter().zip(&ordinals) {
             values.push(split_value(binder, ast, table, *ordinal)?);
         }
-        keys.push(encoder.prefix_of(&values)?);
+        keys.extend(encoder.boundaries_at(&values)?);
     }
     Ok(keys)
 }

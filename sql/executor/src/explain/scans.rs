@@ -45,9 +45,7 @@ impl Describer<'_> {
         let conditions = |range: &KeyRange| range_conditions(table, range, &own, printer);
         let on = target(&table.name, &alias);
         let entry = match &read.access {
-            Access::Index { range, .. }
-                if range.index == ROWS_INDEX && range.is_everything() && !range.reverse =>
-            {
+            Access::Index { .. } if read.access.is_whole_table() => {
                 Entry::titled("Seq Scan", format!("Seq Scan on {on}"))
             }
             Access::Index { range, covering } => {
@@ -217,9 +215,13 @@ fn index_scan(table: &TableDescriptor, range: &KeyRange, covering: bool, on: &st
     let index = index_name(table, range.index);
     let backward = if range.reverse { " Backward" } else { "" };
     let title = format!("{node_type}{backward} using {} on {on}", quote_identifier(&index));
-    Entry::titled(node_type, title)
+    let entry = Entry::titled(node_type, title)
         .identified("Scan Direction", if range.reverse { "Backward" } else { "Forward" })
-        .identified("Index Name", index)
+        .identified("Index Name", index);
+    match range.shards_read(table) {
+        1 => entry,
+        shards => entry.detail("Shards", shards.to_string()),
+    }
 }
 
 /// `own`: the table's columns by ordinal. `printer` prints the values of the keys.

@@ -12,7 +12,8 @@ use super::list::List;
 use crate::execution::ExecContext;
 use crate::profile::ReadCounts;
 use crate::table_code::TableCode;
-use core_domain::{Key, PackedRows, ReadAt};
+use catalog::keys::RowKeys;
+use core_domain::{PackedRows, ReadAt};
 use expr::work::STEP;
 use plan::access::inverted::Postings;
 use sql_base::memory::Kept;
@@ -23,8 +24,7 @@ pub struct Merge {
     root: Set,
     /// The lists that have every row of the result.
     required: Vec<usize>,
-    /// What the table's row keys start with.
-    prefix: Key,
+    row_keys: RowKeys,
     /// All rows before it have been decided; `None` at the end.
     candidate: Option<Vec<u8>>,
     kept: Kept,
@@ -62,7 +62,7 @@ impl Merge {
             lists,
             required: root.required(),
             root,
-            prefix: code.row_keys.span().start,
+            row_keys: code.row_keys.clone(),
             candidate: Some(Vec::new()),
             kept: Kept::new(),
         }
@@ -85,14 +85,12 @@ impl Merge {
         counts: &mut ReadCounts,
         ctx: &ExecContext,
     ) -> SqlResult<PackedRows> {
-        let (mut found, mut key, eval) =
-            (PackedRows::default(), self.prefix.as_slice().to_vec(), ctx.eval());
+        let (mut found, mut key, eval) = (PackedRows::default(), Vec::new(), ctx.eval());
         while let Some(candidate) = self.candidate.as_mut().filter(|_| found.len() < rows_max) {
             eval.charge(STEP * self.lists.len())?;
             match self.root.ask(candidate, &mut self.lists) {
                 Answer::Member => {
-                    key.truncate(self.prefix.len());
-                    key.extend_from_slice(candidate);
+                    self.row_keys.write_of_suffix(candidate, &mut key);
                     found.push(&key, &[]);
                     candidate.push(0);
                 }

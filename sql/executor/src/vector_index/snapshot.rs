@@ -104,8 +104,7 @@ impl<'a> Snapshot<'a> {
 
     /// The keys of the rows with these key columns.
     pub(super) fn row_keys<'k>(&self, suffixes: impl Iterator<Item = &'k [u8]>) -> Vec<Key> {
-        let prefix = self.code.row_keys.span().start;
-        suffixes.map(|suffix| [prefix.as_slice(), suffix].concat().into()).collect()
+        suffixes.map(|suffix| self.code.row_keys.of_suffix(suffix)).collect()
     }
 
     /// For each of `rows` that exists and belongs in the index, `visit` gets its number, the stored row and the indexed value.

@@ -116,6 +116,7 @@ fn index_is_local(index: &IndexDescriptor) -> bool {
         columns: _,
         include: _,
         stores_include: _,
+        shards: _,
         predicate: _,
         expressions: _,
         operator_classes: _,

@@ -71,7 +71,9 @@ impl Path {
                 let prefix = key.into_iter().map(KeyPart::Equal).collect();
                 Some(KeyRange { prefix, is_unique: true, ..KeyRange::all(ROWS_INDEX) })
             }
-            Access::Index { range, .. } => Some(KeyRange { reverse: false, ..range }),
+            Access::Index { range, .. } => {
+                Some(KeyRange { reverse: false, merges_shards: false, ..range })
+            }
             Access::Values(_) | Access::Union(_) | Access::Inverted(_) | Access::Nearest(_) => None,
         }
     }
@@ -106,7 +108,7 @@ impl Request<'_> {
         let RowKey::PrimaryKey(index) = self.table.row_key() else { return 0 };
         let (mut range, mut path) = (KeyRange::all(ROWS_INDEX), Path::full_scan());
         self.follow_order(index, &mut range, &mut path);
-        if range.reverse { 0 } else { path.sorted }
+        if range.reverse || range.merges_shards { 0 } else { path.sorted }
     }
 
     /// Only conditions on `ctid` name a hidden row id.
@@ -302,6 +304,7 @@ impl Request<'_> {
             path.sorted += 1;
         }
         range.reverse = reverse == Some(true);
+        range.merges_shards = reverse.is_some() && index.shards.is_some();
         let nulls_repeat = has_nulls || range.prefix.iter().any(|p| matches!(p, KeyPart::IsNull));
         path.is_total_order = next.is_none()
             && match self.has_one_entry_per_value(index) {

@@ -322,7 +322,9 @@ fn range_cost(
         (false, true) => (cost::SEEK, cost::SCANNED_ENTRY),
         (false, false) => (cost::SEEK, cost::SCANNED_ROW),
     };
-    let startup = jump + miss;
+    let shards = range.shards_read(estimator.table(scan));
+    let each = if shards > 1 { each + cost::MERGED_ROW } else { each };
+    let startup = (jump + miss) * f64::from(shards);
     let mut total = spans * startup + rows * each;
     if is_secondary {
         total += fetched * rows * one_row(estimator, scan).total;

@@ -9,10 +9,11 @@
 pub mod entries;
 pub mod inverted;
 pub mod nearest;
+pub mod shard_merge;
 pub mod spans;
 
-use catalog::IndexId;
 use catalog::table::ROWS_INDEX;
+use catalog::{IndexId, TableDescriptor};
 use datum::Datum;
 use expr::{Comparison, Expr};
 use inverted::InvertedScan;
@@ -26,7 +27,7 @@ pub enum Access {
     Values(Vec<Vec<Expr>>),
     /// The row with this primary key, all columns given.
     PkGet { key: Vec<Expr> },
-    /// Parts of one index, in its order. `covering`: the entries of this secondary index hold every column that is
+    /// Parts of one index, in its order; of a sharded one only with `merges_shards`. `covering`: the entries of this secondary index hold every column that is
     /// read, so the rows are not fetched.
     Index { range: KeyRange, covering: bool },
     /// The rows that any of the ranges finds, each once, in the order of their row keys.
@@ -44,7 +45,7 @@ impl Access {
         Access::Index { range: KeyRange::all(ROWS_INDEX), covering: false }
     }
 
-    /// Whether it reads the rows themselves, in the order of their keys or against it.
+    /// Whether it reads the rows themselves, by their keys.
     pub fn is_by_row_key(&self) -> bool {
         matches!(self, Access::Index { range, .. } if range.index == ROWS_INDEX)
     }
@@ -98,15 +99,27 @@ pub struct KeyRange {
     pub is_unique: bool,
     /// The index is read from its end to its start.
     pub reverse: bool,
+    /// The index is sharded, and the reader relies on its order.
+    pub merges_shards: bool,
 }
 
 impl KeyRange {
     pub fn all(index: IndexId) -> Self {
-        Self { index, prefix: Vec::new(), bounds: Vec::new(), is_unique: false, reverse: false }
+        let (prefix, bounds) = (Vec::new(), Vec::new());
+        Self { index, prefix, bounds, is_unique: false, reverse: false, merges_shards: false }
     }
 
     pub fn is_everything(&self) -> bool {
         self.prefix.is_empty() && self.bounds.is_empty()
+    }
+
+    /// How many spans it reads side by side for each combination of values. One if it names a whole key, or all rows in any order.
+    pub fn shards_read(&self, table: &TableDescriptor) -> u8 {
+        let Some(index) = table.index_by_id(self.index) else { return 1 };
+        let skips = matches!(self.prefix.first(), Some(KeyPart::Skip(_)));
+        let names_key = self.prefix.len() == index.columns.len() && !skips;
+        let is_sequential = self.index == ROWS_INDEX && self.is_everything() && !self.merges_shards;
+        index.shards.filter(|_| !names_key && !is_sequential).unwrap_or(1)
     }
 
     fn exprs_mut(&mut self) -> Vec<&mut Expr> {
@@ -176,9 +189,9 @@ pub enum PatternKind {
 }
 
 impl Access {
-    /// Whether it reads all rows of the table in the order of their keys, which the column cache can do.
+    /// Whether it reads all rows of the table in the order in which they are stored, which the column cache can do.
     pub fn is_whole_table(&self) -> bool {
         self.is_by_row_key()
-            && matches!(self, Self::Index { range, .. } if range.is_everything() && !range.reverse)
+            && matches!(self, Self::Index { range, .. } if range.is_everything() && !range.reverse && !range.merges_shards)
     }
 }

@@ -4,7 +4,7 @@
 //! column ends with 2, and `id = 3000000000` on an int4 column matches nothing.
 
 use super::{KeyBound, KeyPart, KeyRange, PatternKind};
-use catalog::keys::IndexKeys;
+use catalog::keys::{IndexKeys, Interval};
 use core_domain::{Key, Span};
 use datum::{Datum, SqlType};
 use expr::{Comparison, EvalContext, Expr, Result};
@@ -56,31 +56,19 @@ impl KeyValues<'_> {
     pub fn spans(&self, range: &KeyRange, out: &mut Vec<Span>) -> Result<()> {
         self.each_prefix(range, &mut |prefix| {
             self.eval.charge_for(prefix)?;
-            let mut span = self.keys.span(prefix, None).map_err(unencodable)?;
+            let mut interval = self.keys.interval(prefix, None).map_err(unencodable)?;
             for bound in &range.bounds {
-                let within = self.bound(prefix, bound)?.and_then(|own| own.intersect(&span));
-                let Some(within) = within.filter(|span| !span.is_empty()) else { return Ok(()) };
-                span = within;
+                let within = self.bound(prefix, bound)?.and_then(|own| own.intersect(&interval));
+                let Some(within) = within else { return Ok(()) };
+                interval = within;
             }
-            out.push(span);
+            self.keys.push_spans(interval, out);
             Ok(())
         })?;
         if let Some(KeyPart::Skip(common)) = range.prefix.first() {
-            self.gaps(common, out)?;
+            let gaps = self.keys.gaps(common).map_err(unencodable)?;
+            gaps.into_iter().for_each(|gap| self.keys.push_spans(gap, out));
         }
-        Ok(())
-    }
-
-    /// Adds the spans of the entries whose first column has none of `values`. Most of them are empty.
-    fn gaps(&self, values: &[Datum], out: &mut Vec<Span>) -> Result<()> {
-        let spans = values.iter().map(|value| self.keys.span(std::slice::from_ref(value), None));
-        let mut taken: Vec<Span> = spans.collect::<Result<_>>().map_err(unencodable)?;
-        merge(&mut taken);
-        let Span { mut start, end } = self.keys.all();
-        for span in taken {
-            out.push(Span::new(std::mem::replace(&mut start, span.end), span.start));
-        }
-        out.push(Span::new(start, end));
         Ok(())
     }
 
@@ -151,7 +139,7 @@ impl KeyValues<'_> {
     }
 
     /// `None` if no entry is within it.
-    fn bound(&self, prefix: &[Datum], bound: &KeyBound) -> Result<Option<Span>> {
+    fn bound(&self, prefix: &[Datum], bound: &KeyBound) -> Result<Option<Interval>> {
         match bound {
             KeyBound::NotNull => self.between(prefix, Bound::Unbounded, Bound::Unbounded),
             KeyBound::Compare(op, expr) => {
@@ -169,7 +157,7 @@ impl KeyValues<'_> {
         }
     }
 
-    fn compared(&self, prefix: &[Datum], op: Comparison, value: Datum) -> Result<Option<Span>> {
+    fn compared(&self, prefix: &[Datum], op: Comparison, value: Datum) -> Result<Option<Interval>> {
         use Bound::{Excluded, Included, Unbounded};
         use Comparison::{Eq, Ge, Gt, Le, Lt, Ne};
         let Some(fit) = fit(value, self.keys.column_type(prefix.len()), self.eval) else {
@@ -193,7 +181,12 @@ impl KeyValues<'_> {
     }
 
     /// The entries from the one with these values on, in the direction of `op`.
-    fn after_row(&self, prefix: &[Datum], op: Comparison, exprs: &[Expr]) -> Result<Option<Span>> {
+    fn after_row(
+        &self,
+        prefix: &[Datum],
+        op: Comparison,
+        exprs: &[Expr],
+    ) -> Result<Option<Interval>> {
         let is_lower = matches!(op, Comparison::Gt | Comparison::Ge);
         let values = exprs.iter().map(|expr| expr.eval(self.row, self.eval));
         let values = values.collect::<Result<Vec<Datum>>>()?;
@@ -203,10 +196,10 @@ impl KeyValues<'_> {
         let exact = values.into_iter().zip(prefix.len()..);
         let exact = exact.map_while(|(value, column)| self.exact(column, value));
         let all: Vec<Datum> = prefix.iter().cloned().chain(exact).collect();
-        let equal = self.keys.span(&all, None).map_err(unencodable)?;
+        let equal = self.keys.interval(&all, None).map_err(unencodable)?;
         Ok(Some(match is_lower != self.keys.is_descending(prefix.len()) {
-            true => Span::new(by_first.start.max(equal.start), by_first.end),
-            false => Span::new(by_first.start, by_first.end.min(equal.end)),
+            true => by_first.starting_with(equal),
+            false => by_first.ending_with(equal),
         }))
     }
 
@@ -215,10 +208,9 @@ impl KeyValues<'_> {
         prefix: &[Datum],
         lower: Bound<Datum>,
         upper: Bound<Datum>,
-    ) -> Result<Option<Span>> {
-        let span = self.keys.span(prefix, Some((lower.as_ref(), upper.as_ref())));
-        let span = span.map_err(unencodable)?;
-        Ok((span.start < span.end).then_some(span))
+    ) -> Result<Option<Interval>> {
+        let interval = self.keys.interval(prefix, Some((lower.as_ref(), upper.as_ref())));
+        Ok(Some(interval.map_err(unencodable)?).filter(|own| !own.is_empty()))
     }
 }
 

@@ -35,6 +35,7 @@
 //! repair.rs             range checks, and what a recovery needs of SQL
 //! sequence_reserves.rs  keeps this node's reserves of sequence values filled
 //! services.rs           the traits through which services register
+//! shard_ranges.rs       gives the shards of busy tables their own ranges
 //! sites.rs              what the cluster knows of its edge nodes
 //! sizes.rs              the sizes of tables and indexes
 //! temporary.rs          the storage of temporary tables
@@ -80,6 +81,7 @@ mod registry;
 mod repair;
 pub mod sequence_reserves;
 pub mod services;
+mod shard_ranges;
 mod sightings;
 pub mod sites;
 pub(crate) mod sizes;
@@ -655,6 +657,7 @@ fn start_centre_work(server: &Arc<Server>) {
     server.locks.start();
     server.find_lock_holders();
     server.correct_function_results();
+    server.spread_shards();
 }
 
 /// Whether a row is stored under `key`, not an index entry.

@@ -200,8 +200,7 @@ pub(super) async fn candidates(
 ) -> SqlResult<Vec<Key>> {
     let (spans, kept) = (values.neighbors(code, index), Kept::new());
     let found = rows_in(spans, at, &kept, &mut Default::default(), ctx).await?;
-    let prefix = code.row_keys.span().start;
-    Ok(found.iter().map(|(suffix, _)| [prefix.as_slice(), suffix].concat().into()).collect())
+    Ok(found.iter().map(|(suffix, _)| code.row_keys.of_suffix(suffix)).collect())
 }
 
 fn constraint(ctx: &ExecContext, (table, constraint): (Oid, Oid)) -> Option<&ConstraintDescriptor> {

@@ -1,7 +1,7 @@
 //! Scans that are divided by the values of their table's first key column.
 //!
 //! An *aligned* scan gives all rows with one such value to one worker, its *owner*. A GROUP BY on that column then needs no exchange,
-//! and a join on it sends each hashed row to the owner alone. Only ascending integer keys are aligned.
+//! and a join on it sends each hashed row to the owner alone. Only ascending integer keys without shards are aligned.
 
 use super::portable::with_inputs;
 use catalog::keys::{IndexKeys, RowKeys};
@@ -72,6 +72,7 @@ fn can_align(read: &Read, field: usize, ctx: &ExecContext) -> bool {
         && read.columns.get(field) == Some(&first)
         && keys.column_type(0).is_integer()
         && !keys.is_descending(0)
+        && !keys.is_sharded()
         && !super::scans::has_own_rows_in(read, ctx)
         && (keys.ordinals().count() == 1 || super::is_forced(ctx) || has_few_rows_per_value())
 }
