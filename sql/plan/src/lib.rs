@@ -4,7 +4,10 @@
 //! Statement ── binder ──▶ Planned, with a Rel for each query ── optimizer ──▶ physical::Node
 //!
 //! statement/    `Planned`, and the plan of each kind of statement
+//! steering      the pin and the hints of one execution
 //! optimize      the optimizer's interface
+//! hints/        hints, and the outlines of plans
+//! options       the settings that the optimizer heeds
 //! physical/     the operators that the executors run
 //! access/       the ways to a table's rows, and their spans of keys
 //! rel/          the relational tree of a bound query
@@ -22,15 +25,18 @@
 pub mod access;
 mod collation;
 pub mod conditions;
+pub mod hints;
 mod implication;
 pub mod keys;
 pub mod optimize;
+mod options;
 mod partition_pruning;
 mod partitions;
 pub mod physical;
 mod rel;
 pub mod stack;
 mod statement;
+pub mod steering;
 
 pub use access::{Access, KeyBound, KeyPart, KeyRange, PatternKind};
 pub use collation::{Collation, innermost};

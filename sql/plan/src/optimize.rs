@@ -1,6 +1,9 @@
 //! The interface of the optimizer: what it is told, and what it answers.
 
+pub use crate::options::{Executor, Methods, Options, VectorIndexes};
+
 use crate::access::Access;
+use crate::hints::Steerable;
 use crate::physical::{Estimate, Node};
 use crate::rel::{Rel, SortKey};
 use catalog::statistics::TableStatistics;
@@ -81,58 +84,34 @@ pub struct Environment<'a> {
     pub options: Options,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Options {
-    pub executor: Executor,
-    /// `enable_indexscan = off`: every table is read whole.
-    pub avoids_indexes: bool,
-    pub vector_indexes: VectorIndexes,
-    /// The input of a sort or aggregate runs in parallel from this estimated cost on; `None`: never.
-    pub parallel_cost: Option<u64>,
-    /// The size of the column cache. Zero if scans do not use it.
-    pub column_cache_bytes: usize,
-    /// What the transient indexes of one plan may take.
-    pub transient_bytes: usize,
-    /// For a cursor: the share of a large result, in millionths, that is expected to be fetched.
-    pub fetched_millionths: Option<u32>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum VectorIndexes {
-    #[default]
-    ByCost,
-    /// `enable_seqscan = off`: no table is read whole if one serves.
-    Preferred,
-    /// The transaction cannot search them.
-    Unusable,
-}
-
-/// The setting `executor`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Executor {
-    /// DataFusion for large sorts, aggregates and joins, else the row executor.
-    #[default]
-    Auto,
-    Row,
-    /// DataFusion for every operator that it has.
-    Vectorized,
-}
-
 /// The plans that have been made for one query. A copy starts empty.
 #[derive(Default)]
-pub struct Plans(OnceLock<Box<dyn Any + Send + Sync>>);
+pub struct Plans {
+    kept: OnceLock<Box<dyn Any + Send + Sync>>,
+    query: Option<(Arc<Steerable>, usize)>,
+}
 
 impl Plans {
+    /// For the query of `statement` that has this number.
+    pub fn of(statement: Arc<Steerable>, number: usize) -> Self {
+        Self { kept: OnceLock::new(), query: Some((statement, number)) }
+    }
+
+    /// The query's statement, and its number there. `None` if hints do not reach it.
+    pub fn query(&self) -> Option<(&Arc<Steerable>, usize)> {
+        self.query.as_ref().map(|(statement, number)| (statement, *number))
+    }
+
     /// The optimizer's own record of them, whose type this crate does not know.
     pub fn get_or_default<T: Any + Default + Send + Sync>(&self) -> &T {
-        let kept = self.0.get_or_init(|| Box::new(T::default()));
+        let kept = self.kept.get_or_init(|| Box::new(T::default()));
         kept.downcast_ref().expect("only one optimizer plans a query")
     }
 }
 
 impl Clone for Plans {
     fn clone(&self) -> Self {
-        Self::default()
+        Self { kept: OnceLock::new(), query: self.query.clone() }
     }
 }
 

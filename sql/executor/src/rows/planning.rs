@@ -61,7 +61,7 @@ fn in_environment<T>(
     let mut options = ctx.host.effective().planner;
     if ctx.calls_routines {
         // Routines run one at a time, and no other task may read meanwhile.
-        (options.executor, options.parallel_cost) = (Executor::Row, None);
+        (options.executor, options.parallel_workers) = (Executor::Row, 0);
     }
     if !vector_index::is_searchable(ctx) {
         options.vector_indexes = VectorIndexes::Unusable;

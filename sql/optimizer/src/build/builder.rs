@@ -331,11 +331,12 @@ impl Builder<'_> {
 
     /// Whether a sort or aggregate should have several threads compute `input`.
     pub fn is_parallel(&self, input: Estimate) -> bool {
-        let Options { executor, parallel_cost, .. } = self.estimator.env.options;
+        let options @ Options { executor, .. } = self.estimator.env.options;
         // Volatile functions are called, and rows are locked, in one order.
         executor != Executor::Row
             && (self.volatile, self.locks) == (0, 0)
-            && parallel_cost
+            && options
+                .parallel_cost()
                 .is_some_and(|cost| (input.total - self.search_cost).max(0.0) >= cost as f64)
     }
 

@@ -94,7 +94,7 @@ pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
     let table_rows = estimator.table_rows(scan.table);
     let mut rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
     let mut priced = Vec::new();
-    if estimator.env.options.avoids_indexes {
+    if estimator.env.options.disabled.has(plan::optimize::Methods::INDEX_SCAN) {
         priced.push((
             Path::full_scan(),
             range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), 0.0, table_rows),

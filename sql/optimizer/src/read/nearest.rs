@@ -6,7 +6,7 @@ use crate::access::path::{self, Path};
 use crate::estimate::Estimator;
 use crate::logical::Scan;
 use plan::Access;
-use plan::optimize::VectorIndexes;
+use plan::optimize::Methods;
 use plan::physical::{Estimate, bounded};
 
 /// Finding the nearest partitions, and measuring the first rows.
@@ -48,7 +48,7 @@ pub(super) fn price_rivals(
     if !priced.iter().any(|(path, _)| is_nearest(path)) {
         return;
     }
-    if estimator.env.options.vector_indexes == VectorIndexes::Preferred {
+    if estimator.env.options.disabled.has(Methods::SEQ_SCAN) {
         priced.retain(|(path, _)| !path.access.is_whole_table());
     }
     for (_, cost) in priced.iter_mut().filter(|(path, _)| !is_nearest(path)) {

@@ -8,6 +8,8 @@ use crate::server::Server;
 use crate::session_core::SessionCore;
 use core_domain::Guarantee;
 use parking_lot::Mutex;
+use plan::hints::{ExecutedPlan, Hints};
+use plan::steering::Steering;
 use settings::Effective;
 use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
@@ -32,11 +34,21 @@ pub(crate) struct Meter {
     /// How often the running statement has been executed again.
     pub(crate) retries: u64,
     pub(crate) last_guarantee: Receipt,
+    /// The pinned plan of the client's running statement.
+    pub(crate) pin: Option<Arc<Hints>>,
+    /// Of that statement's last attempt, if the optimizer plans it.
+    pub(crate) planned: Option<Arc<Steering>>,
 }
 
 impl Meter {
     pub(crate) fn new(counters: DatabaseCounters) -> Self {
-        Self { counters, planning: None, retries: 0, last_guarantee: Receipt::default() }
+        let last_guarantee = Receipt::default();
+        Self { counters, planning: None, retries: 0, last_guarantee, pin: None, planned: None }
+    }
+
+    /// The plan of the client's statement that has just run. `None` if it took a short path, or failed before it was planned.
+    pub(crate) fn take_plan(&mut self) -> Option<ExecutedPlan> {
+        self.planned.take()?.executed()
     }
 
     // ---- causal token and receipt ----

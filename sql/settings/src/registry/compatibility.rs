@@ -24,7 +24,12 @@ pub(super) const OF_SESSIONS: &[Spec] = &[
     unused("client_connection_check_interval", "0", int(0, MAX, Milliseconds), OWN_SOCKET),
     hint("commit_delay", "0", int(0, 100_000, Unit::None)),
     hint("commit_siblings", "5", int(0, 1000, Unit::None)),
-    hint("compute_query_id", "auto", Enum(&["auto", "regress", "on", "off"])),
+    user(
+        "compute_query_id",
+        "auto",
+        Enum(&["auto", "regress", "on", "off"]),
+        "With off or regress, EXPLAIN VERBOSE leaves out the query id.",
+    ),
     hint("cpu_index_tuple_cost", "0.005", Real { min: 0.0, max: 1.797e308 }),
     hint("cpu_operator_cost", "0.0025", Real { min: 0.0, max: 1.797e308 }),
     user(
@@ -51,7 +56,12 @@ pub(super) const OF_SESSIONS: &[Spec] = &[
     hint("enable_distinct_reordering", "on", Bool),
     hint("enable_gathermerge", "on", Bool),
     hint("enable_group_by_reordering", "on", Bool),
-    hint("enable_partition_pruning", "on", Bool),
+    user(
+        "enable_partition_pruning",
+        "on",
+        Bool,
+        "Lets queries skip the partitions that their conditions rule out.",
+    ),
     hint("enable_partitionwise_aggregate", "off", Bool),
     hint("enable_partitionwise_join", "off", Bool),
     hint("enable_presorted_aggregate", "on", Bool),

@@ -36,8 +36,8 @@ use core_domain::{ConsistencyLevel, IsolationLevel};
 use datum::keywords::quote_identifier;
 use datum::tid_handles::Handles;
 use datum::{ByteaOutput, Encoding, IntervalStyle, PgVersion, TypeContext};
-use plan::optimize::{Executor, Options, VectorIndexes};
-use sql_error::{SqlError, SqlResult, sqlstate};
+use plan::optimize::{Executor, Methods, Options};
+use sql_error::{Severity, SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +48,16 @@ macro_rules! known {
         const { position($name) }
     };
 }
+
+/// The positions of [`Methods::SETTINGS`].
+const SWITCHES: [Option<usize>; Methods::SETTINGS.len()] = {
+    let (mut positions, mut at) = ([None; Methods::SETTINGS.len()], 0);
+    while at < positions.len() {
+        positions[at] = position(Methods::SETTINGS[at].0);
+        at += 1;
+    }
+    positions
+};
 
 /// Which scans of whole tables use the column cache.
 #[derive(Clone, Copy)]
@@ -81,12 +91,14 @@ pub struct Effective {
     pub online_schema_change_min_size: usize,
     pub hnsw_ef_search: u16,
     pub ivfflat_probes: u16,
-    /// `executor`, `enable_indexscan` and `parallel_setup_cost`.
+    /// `executor`, the `enable_*` settings, and those of parallel plans.
     pub planner: Options,
     /// `cursor_tuple_fraction`, in millionths.
     pub cursor_millionths: u32,
-    /// `max_parallel_workers_per_gather`.
-    pub parallel_workers: usize,
+    /// `pg_hint_plan.parse_messages`. `None` for the levels that no client gets.
+    pub hint_messages: Option<Severity>,
+    /// `compute_query_id` lets EXPLAIN show it.
+    pub shows_query_id: bool,
     pub column_cache: ColumnCacheMode,
     pub distribution: Distribution,
     pub max_staleness: Option<Duration>,
@@ -205,7 +217,8 @@ impl Settings {
                 ivfflat_probes: 0,
                 planner: Options::default(),
                 cursor_millionths: 0,
-                parallel_workers: 0,
+                hint_messages: None,
+                shows_query_id: true,
                 column_cache: ColumnCacheMode::Auto,
                 distribution: Distribution::Auto,
                 max_staleness: None,
@@ -631,19 +644,29 @@ impl Settings {
                     Some("vectorized") => Executor::Vectorized,
                     _ => Executor::Auto,
                 },
-                avoids_indexes: known!("enable_indexscan").is_some_and(|at| text(at) == "off"),
-                vector_indexes: match known!("enable_seqscan").map(text) {
-                    Some("off") => VectorIndexes::Preferred,
-                    _ => VectorIndexes::ByCost,
-                },
-                parallel_cost: number(known!("parallel_setup_cost"))
-                    .filter(|_| parallel_workers > 0)
-                    .map(|cost| cost as u64),
+                disabled: Methods::SETTINGS
+                    .into_iter()
+                    .zip(SWITCHES)
+                    .filter(|(_, at)| at.is_some_and(|at| text(at) == "off"))
+                    .fold(Methods::NONE, |all, ((_, methods), _)| all | methods),
+                keeps_join_order: known!("join_collapse_limit").is_some_and(|at| text(at) == "1"),
+                ignores_hints: known!("pg_hint_plan.enable_hint")
+                    .is_some_and(|at| text(at) == "off"),
+                parallel_setup_cost: number(known!("parallel_setup_cost")).unwrap_or_default()
+                    as u64,
+                parallel_workers,
                 ..Options::default()
             },
             cursor_millionths: (number(known!("cursor_tuple_fraction")).unwrap_or(1.0) * 1e6)
                 as u32,
-            parallel_workers,
+            hint_messages: match known!("pg_hint_plan.parse_messages").map(text) {
+                Some("info") => Some(Severity::Info),
+                Some("notice") => Some(Severity::Notice),
+                Some("warning") => Some(Severity::Warning),
+                _ => None,
+            },
+            shows_query_id: known!("compute_query_id")
+                .is_some_and(|at| matches!(text(at), "auto" | "on")),
             column_cache: match known!("column_cache").map(text) {
                 Some("on") => ColumnCacheMode::On,
                 Some("off") => ColumnCacheMode::Off,
