@@ -93,10 +93,10 @@ class Run:
         self.arguments = arguments
         path = "search_path = generated"
         common = [path, f"statement_timeout = '{arguments.timeout_seconds}s'"]
-        self.reference = Session(reference, [path, *REFERENCE_SETTINGS])
+        self.reference = Session(reference, [path, *REFERENCE_SETTINGS], shards=False)
         self.modes = open_modes(arguments, nodes, common)
         self.writer = Writer(
-            Session(reference, [path, *REFERENCE_SETTINGS, "statement_timeout = '60s'"]),
+            Session(reference, [path, *REFERENCE_SETTINGS, "statement_timeout = '60s'"], shards=False),
             [Session(url, common, splits=len(nodes) > 1) for url in nodes],
         )
         self.seeds = self.compared = self.with_rows = self.differences = 0
@@ -230,7 +230,7 @@ class Run:
         for line in f"{difference.kind}: {difference.detail}".splitlines():
             print(f"-- {line}")
         sets = [f"SET {setting}" for setting in [f"TimeZone = '{schema.zone}'", *settings]]
-        print(*(f"{line};" for line in sets + schema.statements(session.splits) + lines), "", sep="\n", flush=True)
+        print(*(f"{line};" for line in sets + schema.statements(session.splits, shards=True) + lines), "", sep="\n", flush=True)
 
     def summarize(self, seconds: float) -> None:
         for title, counts in (("skipped, PostgreSQL", self.skipped), ("0A000", self.unsupported)):

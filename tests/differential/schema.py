@@ -1,6 +1,6 @@
 """Random tables with their rows and indexes, and the SQL that creates them."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from random import Random
 
@@ -43,6 +43,8 @@ class Index:
     unique: bool = False
     # A partial index's column, and the text that follows it in the condition.
     condition: tuple[str, str] | None = None
+    # Zero if it is not hash-sharded.
+    shards: int = 0
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,7 @@ class Table:
     analyzed: bool
     # Indexes are either maintained by the INSERT or built after it.
     indexes_first: bool
+    key_shards: int = 0
 
     def access_paths(self) -> tuple[Index, ...]:
         key = Index(tuple((name, "") for name in self.primary_key), unique=True)
@@ -78,13 +81,16 @@ class Table:
             statements.append(f"ALTER TABLE {self.name} SPLIT AT VALUES ({last[0]})")
         return statements
 
-    def statements(self) -> list[str]:
+    def statements(self, shards: bool) -> list[str]:
+        def options(count: int) -> str:
+            return f" WITH (shards = {count})" if shards and count else ""
+
         parts = [f"{c.name} {c.type}{' NOT NULL' * c.not_null}" for c in self.columns]
         if self.primary_key:
-            parts.append(f"PRIMARY KEY ({', '.join(self.primary_key)})")
+            parts.append(f"PRIMARY KEY ({', '.join(self.primary_key)}){options(self.key_shards)}")
         indexes = [
             f"CREATE {'UNIQUE ' * index.unique}INDEX ON {self.name} "
-            f"({', '.join(map(''.join, index.keys))})"
+            f"({', '.join(map(''.join, index.keys))}){options(index.shards)}"
             + (f" WHERE {''.join(index.condition)}" if index.condition else "")
             for index in self.indexes
         ]
@@ -112,9 +118,9 @@ class Schema:
     tables: tuple[Table, ...]
     views: tuple[View, ...] = ()
 
-    def statements(self, splits: bool) -> list[str]:
+    def statements(self, splits: bool, shards: bool) -> list[str]:
         return [
-            *(statement for table in self.tables for statement in table.statements()),
+            *(statement for table in self.tables for statement in table.statements(shards)),
             *(statement for table in self.tables if splits for statement in table.splits()),
             *(f"CREATE VIEW {view.name} AS {render(view.query, [])}" for view in self.views),
         ]
@@ -131,7 +137,15 @@ def random_tables(random: Random) -> Schema:
         random_table(random, zone, f"t{number}", size, random.random() < analyzed)
         for number, size in enumerate(sizes)
     )
-    return Schema(zone, tuple(tables))
+    return Schema(zone, tuple(map(with_random_shards, tables)))
+
+
+def with_random_shards(table: Table) -> Table:
+    """Draws from a generator of its own, so that the shards do not change the rest of a seed."""
+    random = Random(repr(table))
+    key_shards, *counts = (random.choice([0, 0, 0, 0, 2, 3, 8]) for _ in range(1 + len(table.indexes)))
+    indexes = tuple(replace(index, shards=count) for index, count in zip(table.indexes, counts))
+    return replace(table, indexes=indexes, key_shards=key_shards)
 
 
 def random_table(random: Random, zone: str, name: str, size: int, analyzed: bool) -> Table:

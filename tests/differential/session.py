@@ -31,10 +31,12 @@ class Result:
 
 
 class Session:
-    def __init__(self, url: str, settings: list[str], splits: bool = False) -> None:
+    def __init__(self, url: str, settings: list[str], splits: bool = False, shards: bool = True) -> None:
         self.url = url
         # Whether `install` splits the tables into ranges.
         self.splits = splits
+        # Whether it creates hash-sharded keys, which PostgreSQL lacks.
+        self.shards = shards
         self.settings = settings
         self.zone = "UTC"
         self.connect()
@@ -58,7 +60,7 @@ class Session:
         self.execute("SET statement_timeout = '60s'")
         fresh = ["DROP SCHEMA IF EXISTS generated CASCADE", "CREATE SCHEMA generated"]
         try:
-            for statement in fresh + schema.statements(self.splits):
+            for statement in fresh + schema.statements(self.splits, self.shards):
                 self.execute(statement)
         except ServerError as error:
             raise ServerError(error.state, f"{error.message}, in: {statement[:2000]}") from None

@@ -128,6 +128,8 @@ def simpler_definitions(table: Table) -> Iterator[Table]:
         yield replace(table, indexes=without(table.indexes, at))
     if table.analyzed:
         yield replace(table, analyzed=False)
+    if table.key_shards or any(index.shards for index in table.indexes):
+        yield replace(table, key_shards=0, indexes=tuple(replace(index, shards=0) for index in table.indexes))
     if table.primary_key:
         yield replace(table, primary_key=())
     if len(table.columns) > 1:

@@ -26,6 +26,27 @@ fn keys() {
     goldenscript::run(&mut Table::default(), "tests/scripts/keys").expect("the script passes");
 }
 
+/// The shards are those of FNV-1a and MurmurHash3's finalizer, as another implementation computes them.
+#[test]
+fn the_hash_of_sharded_keys_never_changes() {
+    let mut table = Table::default();
+    table.table(&[("a".to_owned(), "int8".to_owned())]).unwrap();
+    let index = table.make_index(&["a".to_owned()], 1).unwrap();
+    let mut table = table.descriptor().unwrap().clone();
+    for (count, expected) in
+        [(8, [2, 1, 2, 7, 1, 4, 6, 0, 4, 5]), (64, [18, 9, 19, 57, 12, 32, 50, 7, 35, 43])]
+    {
+        table.indexes =
+            vec![IndexDescriptor { unique: true, shards: Some(count), ..index.clone() }];
+        let keys = RowKeys::new(&table);
+        for (id, shard) in (1..).zip(expected) {
+            let key = keys.of_row(&[Datum::Int8(id)]).unwrap();
+            assert_eq!(key.as_slice()[13..], [0x80 + shard, 1, 0x80, 0, 0, 0, 0, 0, 0, id as u8]);
+            assert_eq!(keys.of_suffix(RowKeys::suffix(&key)), key);
+        }
+    }
+}
+
 #[test]
 fn rows() {
     goldenscript::run(&mut Table::default(), "tests/scripts/rows").expect("the script passes");

@@ -72,6 +72,7 @@ mod second_opinion;
 mod secure_clients;
 mod semantics;
 mod sessions;
+mod sharded_keys;
 mod sizes;
 mod slow_links;
 mod splits;

@@ -150,6 +150,15 @@ impl Table {
             block +=
                 &format!("; CREATE INDEX {name}_{indexed}_idx ON {name} ({indexed}){included}");
         }
+        if features.sharded {
+            let mut changes = format!("ALTER INDEX {name}_pkey SET (shards = 3);");
+            if self.layout.has_index {
+                changes += &format!(" ALTER INDEX {name}_{indexed}_idx SET (shards = 2);");
+            }
+            block += &format!(
+                "; DO $$ BEGIN {changes} EXCEPTION WHEN SQLSTATE '55000' THEN NULL; END $$"
+            );
+        }
         if features.vector_indexed {
             block += "; CREATE EXTENSION IF NOT EXISTS vector";
             block +=

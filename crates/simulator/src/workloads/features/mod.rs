@@ -8,6 +8,7 @@
 //! | `expiring.rs` | Expired rows go. The table's workload misses no other. |
 //! | `vector_indexed.rs` | A search for all rows gives those of its snapshot. |
 //! | `large.rs` | A value outside its row, and a large object, are read whole. `inspect` finds no chunk missing or left over. |
+//! | `sharded.rs` | Hash-sharded keys give rows in order, also while their number of shards changes. |
 //! | `cloned.rs` | A copy of the database has the table's rows and indexes, and its rows expire. |
 //! | `copied.rs` | An edge node reads its copy without its link, and the copy comes to equal the table. The seed's [plan](crate::edges::EdgePlan) names those tables. |
 //! | `published.rs` | Each change of a stream applies to the rows before it, and all add up to the table. |
@@ -21,6 +22,7 @@ mod expiring;
 pub(super) mod large;
 pub(super) mod published;
 mod respelled;
+mod sharded;
 mod subscribed;
 pub(super) mod vector_indexed;
 
@@ -38,6 +40,7 @@ pub(super) const CHECKERS: &[(Has, Kind)] = &[
     (IS_LARGE, Kind::of::<large::Large>()),
     (IS_EXPIRING, Kind::of::<expiring::Expiring>()),
     (IS_VECTOR_INDEXED, Kind::of::<vector_indexed::VectorIndexed>()),
+    (IS_SHARDED, Kind::of::<sharded::Sharded>()),
     (IS_CLONED, Kind::of::<cloned::Cloned>()),
     (IS_PUBLISHED, Kind::of::<published::Published>()),
     (IS_SUBSCRIBED, Kind::of::<subscribed::Subscribed>()),
@@ -47,6 +50,7 @@ const IS_TAGGED: Has = |table| matches!(table.layout.key, Key::Tagged(_));
 const IS_EXPIRING: Has = |table| table.layout.features.expiring;
 const IS_VECTOR_INDEXED: Has = |table| table.layout.features.vector_indexed;
 const IS_LARGE: Has = |table| table.layout.features.large;
+const IS_SHARDED: Has = |table| table.layout.features.sharded;
 const IS_CLONED: Has = |table| table.layout.features.cloned;
 const IS_PUBLISHED: Has = |table| table.layout.features.published;
 const IS_SUBSCRIBED: Has = |table| table.layout.features.subscribed;
@@ -63,6 +67,8 @@ pub struct Features {
     pub prepared: bool,
     /// Its rows have a value that is stored outside them.
     pub large: bool,
+    /// Its primary key and its first index are hash-sharded, if the cluster version allows that.
+    pub sharded: bool,
     /// No checker may update its rows.
     pub untouched: bool,
 }
@@ -79,6 +85,7 @@ impl Features {
             cloned,
             prepared,
             large,
+            sharded: dice.fork("sharded").chance(percent),
             untouched: false,
         }
     }
