@@ -1,4 +1,5 @@
 -- Runs twice, with :option set to shards and to fillfactor, which changes nothing. Both runs must print the same.
+SET client_min_messages = error;
 CREATE EXTENSION citext; CREATE EXTENSION btree_gist; CREATE EXTENSION vector;
 CREATE TABLE events (
     id bigint PRIMARY KEY WITH (:option = 8), at int, kind int NOT NULL, code text UNIQUE WITH (:option = 3), tags int[], body text);

@@ -8,7 +8,7 @@ use crate::schema::CheckOption;
 use sql_error::{SqlError, sqlstate};
 
 /// <https://www.postgresql.org/docs/15/sql-createindex.html#SQL-CREATEINDEX-STORAGE-PARAMETERS>
-const INDEX_PARAMETERS: [&str; 11] = [
+const INDEX_PARAMETERS: [&str; 12] = [
     "autosummarize",
     "buffering",
     "deduplicate_items",
@@ -20,6 +20,7 @@ const INDEX_PARAMETERS: [&str; 11] = [
     "lists",
     "m",
     "pages_per_range",
+    "shards",
 ];
 const OPERATOR_CLASS_PARAMETERS: [&str; 5] =
     ["false_positive_rate", "n_distinct_per_range", "numranges", "siglen", "values_per_range"];
@@ -114,7 +115,7 @@ impl Parser<'_> {
         let options = self.known_options(&INDEX_PARAMETERS)?;
         for (name, value) in &options {
             match name.as_str() {
-                "lists" => {}
+                "lists" | "shards" => {}
                 "m" | "ef_construction" => self.ignore(
                     format_args!("storage parameter \"{name}\""),
                     "a vector index is not a graph; hnsw.ef_search sets its recall",
