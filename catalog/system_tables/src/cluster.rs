@@ -46,6 +46,8 @@ pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "encryption_keys" => operations::encryption_keys,
         "versions" => operations::versions,
         "last_trace" => activity::last_trace,
+        "plans" => crate::plans::plans,
+        "statement_rules" => crate::plans::statement_rules,
         _ => return None,
     })
 }
@@ -234,6 +236,7 @@ fn pg_stat_activity(
             .put("wait_event", s.wait_event.map(|(_, name)| name))
             .put("state", &s.state)
             .put("backend_xid", s.transaction.map(|id| id as i64))
+            .put("query_id", s.query_id)
             .put("query", &s.query)
             .put("backend_type", "client backend")
             .done()

@@ -32,6 +32,7 @@
 //! feeds               slots and subscriptions
 //! memberships         pg_auth_members
 //! operations          shanghai.jobs, shanghai.versions, shanghai.encryption_keys
+//! plans               shanghai.plans, shanghai.statement_rules
 //! policies            pg_policy
 //! progress            pg_stat_progress_*
 //! statistics          pg_stats, pg_statistic_ext
@@ -65,6 +66,7 @@ mod memberships;
 mod operations;
 mod operators;
 pub mod partitions;
+mod plans;
 mod policies;
 mod privileges;
 mod programs;
@@ -89,6 +91,7 @@ pub use context::operations::{
     EdgeInfo, EdgeState, JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo,
     VersionInfo,
 };
+pub use context::plans::{PinAttempt, PlanInfo, RuleAction, StatementPlans, StatementRule};
 pub use context::sought::Sought;
 pub use context::{
     CastInfo, ConflictInfo, CursorInfo, EventInfo, FunctionInfo, LockInfo, NodeInfo, OperatorInfo,

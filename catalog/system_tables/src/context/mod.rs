@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod operations;
+pub(crate) mod plans;
 pub(crate) mod sought;
 
 use crate::{
@@ -69,6 +70,8 @@ pub struct VirtualContext {
     pub key_usage: Vec<KeyUsage>,
     pub usage: UsageInfo,
     pub statements: StatementsInfo,
+    pub plans: Vec<plans::StatementPlans>,
+    pub statement_rules: Arc<[plans::StatementRule]>,
     pub last_trace: Vec<SpanInfo>,
     /// Values of sequences, as far as they were read; only pg_sequences shows them.
     pub sequences: HashMap<Oid, SequenceState>,
@@ -176,6 +179,7 @@ pub struct SessionInfo {
     /// `active`, `idle`, `idle in transaction`, `idle in transaction (aborted)`.
     pub state: String,
     pub query: String,
+    pub query_id: Option<i64>,
     /// Type and name.
     pub wait_event: Option<(&'static str, &'static str)>,
     /// The transaction's id, once it has written.
