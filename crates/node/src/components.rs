@@ -4,7 +4,7 @@
 //! start ─▶ declare_ready ─▶ ... ─▶ declare_draining ─▶ the caller ends sessions and moves leaders ─▶ stop
 //! ```
 
-use crate::{Host, identity, others};
+use crate::{Host, identity, others, saved_plans};
 use anyhow::Result;
 use cluster::{Identity, Membership, Transport};
 use core_domain::NodeState;
@@ -58,6 +58,9 @@ impl Components {
     pub async fn stop(&self) -> Result<()> {
         self.membership.leave().await;
         others::save(&**self.store.engine(), &self.membership, &self.identity)?;
+        if !self.evaluator.is_disk_nearly_full() {
+            saved_plans::save(&self.server.monitor.plans, &**self.store.engine(), true);
+        }
         self.store.shutdown().await;
         Ok(())
     }

@@ -21,6 +21,7 @@
 //! placement.rs     brings the placement rules to the leaders
 //! catalog_copy.rs  the catalog on a node without the system range
 //! heard_role.rs    whether the cluster is read-only, across a restart
+//! saved_plans.rs   the history of plans, across a restart
 //! range_checks.rs  replicas compare their contents
 //! key_usage.rs     which encryption keys the nodes' files need
 //! required_encryption.rs  whether a node may start without a key
@@ -56,6 +57,7 @@ pub mod recovery;
 pub mod registry;
 mod required_encryption;
 mod runtime;
+mod saved_plans;
 mod settings;
 mod start;
 mod twins;

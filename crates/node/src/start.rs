@@ -628,7 +628,8 @@ impl Startup {
     ) -> Components {
         let requires_passwords = self.requires_passwords(record);
         let KvLayers { store, evaluator, coordinator, .. } = kv;
-        let Parts { transport, host, .. } = self.parts;
+        let Parts { transport, host, engine, .. } = self.parts;
+        crate::saved_plans::start(server.monitor.plans.clone(), engine, evaluator.clone());
         Components {
             identity: self.saved.identity,
             store,

@@ -28,6 +28,7 @@ pub(crate) fn registry() -> Registry {
     lsn::register(r);
     system::catalog::register_regoper(r);
     system::replication::register(r);
+    system::statement_rules::register(r);
     r.volatility(Volatility::Immutable);
     extensions::vectors::register(r);
     aggregates::vectors::register(r);

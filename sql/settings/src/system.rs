@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
+use system_tables::StatementRule;
 
 pub const REQUIRE_ENCRYPTION: &str = "require_encryption";
 
@@ -26,12 +27,27 @@ pub struct ClusterSettings {
     pub version: u64,
     /// By the registry's names.
     pub values: BTreeMap<String, String>,
+    /// The `version` that last changed the rules, or zero.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub rules_version: u64,
+    /// Pins and blocks. The system range holds them apart, so that nodes read them only when they have changed.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub rules: Arc<[StatementRule]>,
+}
+
+fn is_zero(version: &u64) -> bool {
+    *version == 0
 }
 
 impl ClusterSettings {
     /// Where the system range holds them.
     pub fn key() -> Key {
         Key::system("settings")
+    }
+
+    /// Where it holds their `rules`, from format 9. They change only together with the settings' record.
+    pub fn rules_key() -> Key {
+        Key::system("statement_rules")
     }
 }
 

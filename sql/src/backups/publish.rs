@@ -43,7 +43,6 @@ impl Publication<'_> {
         for (old, new) in restored.sequences {
             txn.put(sequence_key(new), sequences::state_in(snapshot, old)?.encode())?;
         }
-        let settings = snapshot.rows.get(&cluster_settings::key());
         let version = if snapshot.follows_postgresql_18 { "18" } else { "15" };
         let mut founding = Vec::new();
         if snapshot.are_privileges_enforced {
@@ -54,7 +53,7 @@ impl Publication<'_> {
         }
         let mut warnings = messages(&update);
         warnings.extend(
-            cluster_settings::restore(&*txn, settings, &founding).await?.map(str::to_owned),
+            cluster_settings::restore(&*txn, &snapshot.rows, &founding).await?.map(str::to_owned),
         );
         let storage = self.source.storage(self.reservation);
         let moved = |key: Key| relocate(vec![(key, None)], &storage).0.pop().map(|(key, _)| key);

@@ -9,7 +9,7 @@ use core_domain::standby::data_spans;
 use core_domain::{Key, Span, Timestamp, Value};
 use executor::number_blocks;
 use futures::{StreamExt, TryStreamExt, stream};
-use session::server::cluster_settings;
+use settings::system::ClusterSettings;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeMap;
 
@@ -18,7 +18,8 @@ const FILES_AT_ONCE: usize = 8;
 /// In key order.
 pub(super) fn spans() -> Vec<Span> {
     // A standby has its own of these.
-    let others = [record::span(), record::sides_span(), Span::point(cluster_settings::key())];
+    let settings = [ClusterSettings::key(), ClusterSettings::rules_key()].map(Span::point);
+    let others = [record::span(), record::sides_span()].into_iter().chain(settings);
     let mut spans: Vec<Span> = data_spans().into_iter().chain(others).collect();
     spans.sort_by(|a, b| a.start.cmp(&b.start));
     spans

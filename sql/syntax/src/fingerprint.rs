@@ -21,7 +21,7 @@ const POSITION_DIGITS_MAX: usize = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fingerprint {
-    /// Equal on all nodes of one release.
+    /// Stored pins and blocks hold it, so it must be equal in all releases.
     pub id: i64,
     pub text: Arc<str>,
 }
@@ -202,6 +202,15 @@ mod tests {
         {
             assert_ne!(fingerprint(other).id, id, "{other}");
         }
+    }
+
+    /// A compiler whose `DefaultHasher` is not SipHash 1-3 would void the stored rules.
+    #[test]
+    fn ids_are_those_of_the_released_version() {
+        assert_eq!(
+            fingerprint("select relname from pg_class where oid = 1259").id,
+            8512980334039497191
+        );
     }
 
     #[test]

@@ -109,6 +109,11 @@ pub trait Administration {
         Err(SqlError::not_supported("a function of logical replication in this place"))
     }
 
+    /// For a statement of the current database. False if there was no rule to remove.
+    fn change_statement_rule(&self, _query_id: i64, _call: RuleCall<'_>) -> Result<bool> {
+        Err(SqlError::not_supported("pinning a plan or blocking a statement in this place"))
+    }
+
     /// On all nodes.
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
         Err(SqlError::not_supported("resetting statistics"))
@@ -128,6 +133,16 @@ pub enum StatisticsReset {
     Database,
     /// Entries of pg_stat_statements. Zero matches any.
     Statements { role: u32, database: u32, id: i64 },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum RuleCall<'a> {
+    PinPlan(i64),
+    PinHints(&'a str),
+    Unpin,
+    /// With the reason.
+    Block(&'a str),
+    Unblock,
 }
 
 /// A call of a function of logical replication, with its arguments.

@@ -8,3 +8,4 @@ pub(crate) mod privileges;
 pub(crate) mod replication;
 pub(crate) mod sequences;
 pub(crate) mod session;
+pub(crate) mod statement_rules;

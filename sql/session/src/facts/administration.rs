@@ -1,10 +1,10 @@
 //! The functions that act on other sessions and on the cluster.
 
-use super::{Facts, block_on};
+use super::{Facts, block_on, rule_functions};
 use crate::monitor::statements::StatementKey;
 use crate::server::peers::{Question, Signal};
 use expr::SessionFacts;
-use expr::session_facts::{Administration, StatisticsReset};
+use expr::session_facts::{Administration, RuleCall, StatisticsReset};
 use sql_error::{SqlError, sqlstate};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -83,6 +83,10 @@ impl Administration for Facts {
 
     fn replication(&self, call: expr::ReplicationCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
         self.call_replication(call)
+    }
+
+    fn change_statement_rule(&self, query_id: i64, call: RuleCall<'_>) -> expr::Result<bool> {
+        rule_functions::call(self, query_id, call)
     }
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {

@@ -12,6 +12,7 @@ mod host;
 mod large_objects;
 mod privileges;
 mod replication_functions;
+mod rule_functions;
 mod scope;
 mod sequence_values;
 pub(crate) mod set_config;

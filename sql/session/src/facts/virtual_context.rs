@@ -4,7 +4,7 @@ use super::Facts;
 use super::built_ins::{self, CASTS, OPERATORS};
 use crate::monitor::span_infos;
 use crate::server::lock_view::Locks;
-use crate::server::peers::Unheard;
+use crate::server::peers::{QUERY_BYTES_MAX, Unheard};
 use crate::server::sites;
 use crate::session_core;
 use catalog::VirtualTable;
@@ -14,6 +14,7 @@ use catalog::statistics::Analysis;
 use executor::execution::ExecContext;
 use jobs::store;
 use locks::prepared;
+use plan_history::{Selection, StatementKey};
 use sql_error::SqlResult;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -177,6 +178,14 @@ impl Facts {
             }
             _ => StatementsInfo::default(),
         };
+        let plans = match table.name {
+            "plans" => {
+                let all = Selection::Matching(StatementKey { role: 0, database: 0, id: 0 });
+                self.heard(self.server.plans_of_all(all).await)
+            }
+            "statement_rules" => self.heard(self.server.plans_of_all(Selection::Noteworthy).await),
+            _ => Vec::new(),
+        };
         if table.name == "pg_auth_members"
             && table.version == datum::PgVersion::V15
             && self.scope.catalog.roles().any(|role| {
@@ -213,6 +222,8 @@ impl Facts {
             key_usage,
             usage,
             statements,
+            plans,
+            statement_rules: self.server.settings.current().cluster().rules.clone(),
             tls,
             changes,
             function_usage,
@@ -243,6 +254,9 @@ impl Facts {
         };
         if let "pg_class" | "pg_stats" | "pg_stat_all_tables" | "pg_stat_user_tables" = table.name {
             context.analyses = self.analyses(&context);
+        }
+        if table.name == "pg_stat_activity" {
+            add_query_ids(&mut context.sessions);
         }
         Ok(context)
     }
@@ -338,10 +352,24 @@ impl Facts {
                 state_changed: known(session.state_change),
                 state: state.to_owned(),
                 query: session.query.clone(),
+                query_id: None,
                 wait_event: locks.wait_event(session.pid).or(queued).or(idle),
                 transaction: locks.written_by(session),
             }
         });
         infos.collect()
+    }
+}
+
+/// They are computed from the texts, so that a running statement pays nothing for them. A text that was cut has none.
+fn add_query_ids(sessions: &mut [SessionInfo]) {
+    let mut ids = HashMap::new();
+    for SessionInfo { query, query_id, .. } in sessions {
+        let is_whole = query.len() + char::MAX_LEN_UTF8 <= QUERY_BYTES_MAX;
+        *query_id = *ids.entry(&*query).or_insert_with(|| {
+            let parsed =
+                is_whole.then(|| syntax::parse_one(query, catalog::TABLE_OPTIONS).ok())??;
+            Some(parsed.fingerprint.id).filter(|id| *id != 0)
+        });
     }
 }

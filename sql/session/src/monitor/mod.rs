@@ -1,4 +1,4 @@
-//! What a node counts and keeps about its statements. All of it is in memory, and starts anew with the process.
+//! What a node counts and keeps about its statements. All of it is in memory. Only the history of plans outlives the process.
 //!
 //! ```text
 //! metrics.rs     Prometheus metrics of statements and sessions
@@ -34,6 +34,7 @@ pub struct Monitor {
     pub(crate) metrics: Arc<Metrics>,
     pub statements: Statements,
     pub samples: Samples,
+    pub plans: Arc<plan_history::History>,
     pub(crate) databases: Databases,
     pub(crate) functions: functions::Functions,
 }
@@ -45,6 +46,7 @@ impl Monitor {
             metrics: Arc::default(),
             statements: Statements::new(now),
             samples: Samples::default(),
+            plans: Arc::default(),
             databases: Databases::default(),
             functions: functions::Functions::default(),
         }

@@ -4,7 +4,6 @@
 
 use super::milliseconds;
 use super::times::{Distribution, Times};
-use catalog::Oid;
 use core_domain::ConsistencyLevel;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -14,25 +13,11 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 use system_tables::{StatementInfo, StatementsInfo};
 
+pub use plan_history::StatementKey;
+
 const SHARDS: usize = 20;
 /// 5,000 in all, which is PostgreSQL's default.
 const SHARD_ENTRIES_MAX: usize = 250;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct StatementKey {
-    pub role: Oid,
-    pub database: Oid,
-    pub id: i64,
-}
-
-impl StatementKey {
-    /// Zero in `pattern` matches anything, as in `pg_stat_statements_reset`.
-    pub(crate) fn matches(&self, pattern: &Self) -> bool {
-        [0, self.role].contains(&pattern.role)
-            && [0, self.database].contains(&pattern.database)
-            && [0, self.id].contains(&pattern.id)
-    }
-}
 
 /// One execution, or one part of a portal's.
 pub(crate) struct Execution {

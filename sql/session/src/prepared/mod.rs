@@ -131,6 +131,12 @@ fn calls_standby_follow(text: &str) -> bool {
 }
 
 impl Prepared {
+    /// Zero if the text held no statement.
+    #[inline]
+    pub(crate) fn query_id(&self) -> i64 {
+        self.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id)
+    }
+
     /// Whether its notices are to be sent while it runs.
     pub fn reports_progress(&self) -> bool {
         let plan = self.plan.read();

@@ -1,13 +1,15 @@
-//! ALTER SYSTEM: one record in the system range, which every node follows.
+//! ALTER SYSTEM: one record in the system range, which every node follows. A second record has the pins and blocks of statements.
 //!
 //! The node that changes it publishes an event, and the others then read it again. Events can be lost, so each node also
 //! reads it every [`RECHECK_INTERVAL`]. An edge node gets no events, and reads it only while it is connected.
 
+use super::rule_index::RuleIndex;
 use core_domain::services::Tracker;
 use core_domain::{
     DomainEvent, EventBus, Key, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, SeenEvent,
     StatementMode, TxnOptions, Value, WaitPolicy, record,
 };
+use serde::de::DeserializeOwned;
 use settings::system::{ClusterSettings, NodeSettings, REQUIRE_ENCRYPTION, SystemSettings};
 use sql_base::memory;
 use sql_error::{SqlError, SqlResult, sqlstate};
@@ -15,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
+use system_tables::StatementRule;
 use tokio::sync::{Notify, watch};
 
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -28,6 +31,8 @@ pub struct SettingsService {
     current: watch::Sender<Arc<SystemSettings>>,
     /// That of `current`, for the check before each statement.
     version: AtomicU64,
+    /// The rules of `current`.
+    pub(crate) rules: RuleIndex,
     changed: Notify,
     /// Whether this process has read the cluster's record, and not only its own copy.
     has_read: AtomicBool,
@@ -37,40 +42,59 @@ pub fn key() -> Key {
     ClusterSettings::key()
 }
 
-fn decode(stored: Option<&[u8]>) -> SqlResult<ClusterSettings> {
+fn decode<T: DeserializeOwned + Default>(stored: Option<&[u8]>) -> SqlResult<T> {
     let decoded = stored.map(|stored| record::decode("the cluster's settings", stored)).transpose();
     Ok(decoded
         .map_err(|error| SqlError::new(sqlstate::DATA_CORRUPTED, error.to_string()))?
         .unwrap_or_default())
 }
 
+async fn read_locked<T: DeserializeOwned + Default>(
+    txn: &dyn KvTransaction,
+    key: Key,
+) -> SqlResult<T> {
+    let locked =
+        txn.lock(&[key], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
+    match locked.first() {
+        Some(LockedValue::Locked { value, .. }) => decode(value.as_deref()),
+        _ => Err(SqlError::internal("the cluster's settings were not locked")),
+    }
+}
+
 /// Returns the values from before, and the new settings.
 async fn change_within(
     txn: &dyn KvTransaction,
-    edit: impl FnOnce(&mut BTreeMap<String, String>) -> SqlResult<()>,
+    edit: impl FnOnce(&mut ClusterSettings) -> SqlResult<()>,
 ) -> SqlResult<(BTreeMap<String, String>, ClusterSettings)> {
-    let locked =
-        txn.lock(&[key()], LockMode::Exclusive, WaitPolicy::Wait(Some(LOCK_TIMEOUT))).await?;
-    let Some(LockedValue::Locked { value, .. }) = locked.first() else {
-        return Err(SqlError::internal("the cluster's settings were not locked"));
-    };
-    let mut settings = decode(value.as_deref())?;
-    let before = settings.values.clone();
-    edit(&mut settings.values)?;
+    let mut settings: ClusterSettings = read_locked(txn, key()).await?;
+    if settings.rules_version != 0 {
+        settings.rules = read_locked(txn, ClusterSettings::rules_key()).await?;
+    }
+    let before = settings.clone();
+    edit(&mut settings)?;
     // A node may have saved a version that an accepted data loss has taken from the cluster.
     settings.version = txn.id().0.max(settings.version + 1);
-    txn.put(key(), record::encode(&settings).into())?;
-    Ok((before, settings))
+    if settings.rules != before.rules {
+        let wait = WaitPolicy::Wait(Some(LOCK_TIMEOUT));
+        txn.lock(&[ClusterSettings::rules_key()], LockMode::Exclusive, wait).await?;
+        txn.put(ClusterSettings::rules_key(), record::encode(&settings.rules).into())?;
+        settings.rules_version = settings.version;
+    }
+    let stored = ClusterSettings { rules: Arc::default(), ..settings.clone() };
+    txn.put(key(), record::encode(&stored).into())?;
+    Ok((before.values, settings))
 }
 
-/// Adds the settings that a backup has `stored` to those of a new cluster. That cluster must not begin to write where the old one
+/// Adds the settings and rules among a backup's `rows` to those of a new cluster. That cluster must not begin to write where the old one
 /// may still be writing. `founding` has the defaults that the old cluster had by how it was founded. Returns a warning.
 pub async fn restore(
     txn: &dyn KvTransaction,
-    stored: Option<&Value>,
+    rows: &BTreeMap<Key, Value>,
     founding: &[(&str, &str)],
 ) -> SqlResult<Option<&'static str>> {
-    let mut restored = decode(stored.map(|stored| &stored[..]))?.values;
+    let stored = |key: Key| rows.get(&key).map(|stored| &stored[..]);
+    let mut restored = decode::<ClusterSettings>(stored(key()))?.values;
+    let rules = decode(stored(ClusterSettings::rules_key()))?;
     restored.remove("backup_destination");
     // It describes the old cluster's disks.
     restored.remove(REQUIRE_ENCRYPTION);
@@ -78,7 +102,10 @@ pub async fn restore(
     for (name, value) in founding {
         restored.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
     }
-    let add = |values: &mut BTreeMap<String, String>| {
+    let add = |settings: &mut ClusterSettings| {
+        // The restore replaces the databases that earlier rules were for.
+        settings.rules = rules;
+        let values = &mut settings.values;
         if values.contains_key(login::RULES) {
             restored.retain(|name, _| !login::SETTINGS.contains(&name.as_str()));
         }
@@ -96,12 +123,14 @@ impl SettingsService {
     pub fn new(kv: Arc<dyn KvStore>, node: NodeSettings, events: &dyn EventBus) -> Arc<Self> {
         let current = Arc::new(SystemSettings::new(&node, node.saved.clone()));
         obey(&current);
-        let version = AtomicU64::new(node.saved.version);
+        let (version, rules) = (AtomicU64::new(node.saved.version), RuleIndex::default());
+        rules.replace(&node.saved.rules);
         let service = Arc::new(Self {
             kv,
             node,
             current: watch::Sender::new(current),
             version,
+            rules,
             changed: Notify::new(),
             has_read: AtomicBool::new(false),
         });
@@ -149,21 +178,56 @@ impl SettingsService {
         &self,
         edit: impl FnOnce(&mut BTreeMap<String, String>) -> SqlResult<()>,
     ) -> SqlResult<BTreeMap<String, String>> {
+        Ok(self.commit_change(|settings| edit(&mut settings.values)).await?.0)
+    }
+
+    /// The same for the pins and blocks. Returns the new settings.
+    pub(super) async fn change_rules(
+        &self,
+        edit: impl FnOnce(&mut Vec<StatementRule>) -> SqlResult<()>,
+    ) -> SqlResult<ClusterSettings> {
+        let changed = self.commit_change(|settings| {
+            let mut rules = settings.rules.to_vec();
+            edit(&mut rules)?;
+            settings.rules = rules.into();
+            Ok(())
+        });
+        Ok(changed.await?.1)
+    }
+
+    async fn commit_change(
+        &self,
+        edit: impl FnOnce(&mut ClusterSettings) -> SqlResult<()>,
+    ) -> SqlResult<(BTreeMap<String, String>, ClusterSettings)> {
         let txn = self.kv.begin(TxnOptions::default()).await?;
         txn.begin_statement(StatementMode::Write).await?;
         let (before, settings) = change_within(&*txn, edit).await?;
         txn.commit().await?;
-        self.install(settings, 0);
-        Ok(before)
+        self.install(settings.clone(), 0);
+        Ok((before, settings))
+    }
+
+    /// Takes over the settings, with their rules, that another node has just committed.
+    pub(super) fn learn(&self, record: &[u8]) -> SqlResult<()> {
+        self.install(decode(Some(record))?, 0);
+        Ok(())
     }
 
     /// # Errors
     /// The system range is unavailable.
     pub async fn reload(&self) -> SqlResult<()> {
-        let known = self.version();
+        let known = self.current();
         let txn = self.kv.begin(TxnOptions { read_only: true, ..TxnOptions::default() }).await?;
         txn.begin_statement(StatementMode::Strong).await?;
-        self.install(decode(txn.get(&key(), ReadAt::Snapshot).await?.as_deref())?, known);
+        let mut cluster: ClusterSettings =
+            decode(txn.get(&key(), ReadAt::Snapshot).await?.as_deref())?;
+        cluster.rules = match cluster.rules_version == known.cluster().rules_version {
+            true => known.cluster().rules.clone(),
+            false => {
+                decode(txn.get(&ClusterSettings::rules_key(), ReadAt::Snapshot).await?.as_deref())?
+            }
+        };
+        self.install(cluster, known.cluster().version);
         self.has_read.store(true, Ordering::Release);
         Ok(())
     }
@@ -212,6 +276,9 @@ impl SettingsService {
             let (old, new) = (current.cluster().version, cluster.version);
             if new == old || (new < old && old != replaceable) {
                 return false;
+            }
+            if cluster.rules_version != current.cluster().rules_version {
+                self.rules.replace(&cluster.rules);
             }
             *current = Arc::new(SystemSettings::new(&self.node, cluster));
             obey(current);

@@ -33,11 +33,13 @@
 //! read_only.rs          whether the cluster is a standby, and the gate for its commits
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
+//! rule_index.rs         the pins and blocks that this node obeys
 //! sequence_reserves.rs  keeps this node's reserves of sequence values filled
 //! services.rs           the traits through which services register
 //! shard_ranges.rs       gives the shards of busy tables their own ranges
 //! sites.rs              what the cluster knows of its edge nodes
 //! sizes.rs              the sizes of tables and indexes
+//! statement_rules.rs    pins plans and blocks statements
 //! temporary.rs          the storage of temporary tables
 //! throttle.rs           slows down the guessing of passwords
 //! timeline.rs           converts between times and timestamps
@@ -79,12 +81,14 @@ mod provisional;
 pub mod read_only;
 mod registry;
 mod repair;
+pub(crate) mod rule_index;
 pub mod sequence_reserves;
 pub mod services;
 mod shard_ranges;
 mod sightings;
 pub mod sites;
 pub(crate) mod sizes;
+pub mod statement_rules;
 mod statistics;
 mod temporary;
 mod throttle;

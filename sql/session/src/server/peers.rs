@@ -15,6 +15,8 @@
 //! a session that moves        Claim ─▶ its last node      see custody.rs
 //! setval, RESTART             ForgetNumbers ─▶ all, at once
 //! shanghai.edges              EdgeContacts, EdgeRemoved ─▶ all, at once
+//! shanghai.plans              Plans ─▶ all, at once
+//! a pin or a block            Settings ─▶ all, at once
 //! an edge node's vectors      VectorQueues ─▶ its gateway
 //! ```
 //!
@@ -30,7 +32,7 @@ use bytes::Bytes;
 use catalog::builtin::roles::SIGNAL_BACKEND;
 use catalog::{Catalog, Oid, Rights};
 use core_domain::time::cluster_micros;
-use core_domain::{NodeId, NodeState, Span};
+use core_domain::{Feature, NodeId, NodeState, Span};
 use futures::future::join_all;
 use locks::advisory::AdvisoryInfo;
 use locks::{Blocked, LockQuestion, TableWait};
@@ -49,7 +51,7 @@ use system_tables::{NodeInfo, RangeInfo, StatementsInfo, UsageInfo};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of a statement's text others see. PostgreSQL shows 1,024 bytes, unless told otherwise.
-const QUERY_BYTES_MAX: usize = 10_000;
+pub(crate) const QUERY_BYTES_MAX: usize = 10_000;
 
 #[derive(Serialize, Deserialize)]
 pub enum Question {
@@ -118,6 +120,10 @@ pub enum Question {
         is_read_only: bool,
         since: core_domain::Timestamp,
     },
+    /// Answered by a [`plan_history::Report`]. Needs cluster version 9.
+    Plans(plan_history::Selection),
+    /// The record of the cluster's settings, with their rules, as the sender has committed it. Answered by true. Needs cluster version 9.
+    Settings(Vec<u8>),
 }
 
 /// The nodes that did not answer, and why.
@@ -309,6 +315,11 @@ impl Server {
             Question::ReadOnly { is_read_only, since } => {
                 encode(&self.report_for_role(is_read_only, since)?)
             }
+            Question::Plans(selection) => encode(&self.monitor.plans.report(&selection)),
+            Question::Settings(record) => {
+                self.settings.learn(&record).map_err(|error| error.to_string())?;
+                encode(&true)
+            }
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),
@@ -426,6 +437,23 @@ impl Server {
         let (mut reports, unheard) = self.ask_all(&Question::Statements).await;
         reports.push(self.monitor.statements.report());
         (statements::merge(reports), unheard)
+    }
+
+    pub async fn plans_of_all(
+        &self,
+        selection: plan_history::Selection,
+    ) -> (Vec<system_tables::StatementPlans>, Unheard) {
+        let own = self.monitor.plans.report(&selection);
+        let (mut reports, unheard) = match self.require_feature(Feature::StatementRules) {
+            Ok(()) => self.ask_all(&Question::Plans(selection)).await,
+            Err(_) => {
+                let others = self.other_nodes().into_iter();
+                let reason = "the cluster is being upgraded";
+                (Vec::new(), Unheard(others.map(|node| (node.id, reason.to_owned())).collect()))
+            }
+        };
+        reports.push(own);
+        (plan_history::merge(reports), unheard)
     }
 
     /// Has all nodes carry out a reset, this one too.

@@ -7,6 +7,7 @@
 //! Whether a statement is traced is decided after planning, when its fingerprint is known. The span of the planning is
 //! added then. Statements that the server runs for itself are not measured.
 
+use super::plan_record;
 use crate::monitor::metrics::StatementKind;
 use crate::monitor::milliseconds;
 use crate::monitor::samples::Example;
@@ -55,6 +56,8 @@ pub struct Measurement {
     had_failed: bool,
     /// It runs in an implicit transaction, which `end_implicit` counts.
     is_implicit: bool,
+    /// When its pin was made, if it has one.
+    pin_made_at: Option<i64>,
     tracing: Option<Box<Tracing>>,
 }
 
@@ -110,6 +113,7 @@ impl Session {
             earlier,
             had_failed: self.txn.has_failed(),
             is_implicit: self.is_implicit(),
+            pin_made_at: plan_record::begin(self, prepared.query_id()),
             tracing: None,
         };
         let settings = &self.effective;
@@ -151,8 +155,15 @@ impl Session {
         outcome: Result<u64, &SqlError>,
     ) {
         let Some(parsed) = &prepared.parsed else { return };
-        let Measurement { started, planning, earlier, had_failed, is_implicit, tracing } =
-            measurement;
+        let Measurement {
+            started,
+            planning,
+            earlier,
+            had_failed,
+            is_implicit,
+            pin_made_at,
+            tracing,
+        } = measurement;
         let is_resumed = earlier.is_some();
         let is_commit = prepared.kind == StatementKind::Transaction
             && prepared.plan().planned.tag.0 == "COMMIT";
@@ -177,6 +188,8 @@ impl Session {
         let key = statement_key(self, prepared);
         let weight =
             self.server.monitor.statements.record(key, &parsed.fingerprint.text, &execution);
+        let statement = (key, &*parsed.fingerprint.text);
+        plan_record::finish(self, statement, pin_made_at, &execution, outcome.err());
         self.meter.count(&self.server, &self.effective, prepared, &execution, outcome.err());
         if self.txn.block == Block::None && !is_implicit && !is_resumed {
             self.meter.count_transaction(prepared, had_failed || outcome.is_err());
@@ -200,7 +213,7 @@ impl Session {
 }
 
 fn statement_key(session: &Session, prepared: &Prepared) -> StatementKey {
-    let id = prepared.parsed.as_ref().map_or(0, |parsed| parsed.fingerprint.id);
+    let id = prepared.query_id();
     StatementKey { role: session.effective.identity.actor.role, database: session.database.oid, id }
 }
 

@@ -16,6 +16,7 @@
 //! copying.rs          COPY's calls from the wire
 //! measure.rs          metrics, statistics and traces of statements
 //! pipeline.rs         the transaction of a pipeline of the extended protocol
+//! plan_record.rs      a statement's pin, and the history of its plans
 //! point.rs            one row by its key, the shortest way
 //! point_sequences.rs  `nextval` on that path
 //! point_write.rs      writes one row without waiting
@@ -27,6 +28,7 @@ mod admit;
 mod copying;
 pub(crate) mod measure;
 pub(crate) mod pipeline;
+mod plan_record;
 mod point;
 mod point_sequences;
 mod point_write;
@@ -173,6 +175,7 @@ impl Session {
         params: Vec<Datum>,
     ) -> SqlResult<Outcome> {
         centre_only::check_statement(&self.server, &plan.planned)?;
+        refuse_if_blocked(self, prepared)?;
         if let Some(error) = &plan.planned.failure {
             return Err(error.clone());
         }
@@ -433,6 +436,13 @@ impl Session {
             error.detail = None;
         }
     }
+}
+
+/// # Errors
+/// 53400 if an operator has blocked the statement.
+#[inline]
+fn refuse_if_blocked(session: &Session, prepared: &Prepared) -> SqlResult<()> {
+    session.server.settings.rules.refuse_if_blocked(session.database.oid, prepared.query_id())
 }
 
 /// Every crate that awaits an `async fn` compiles it again, with all that it awaits. A boxed future is compiled only here.

@@ -20,7 +20,7 @@
 //! The answer and the receipt are those of the ordinary way, and so are errors, since whatever else could
 //! end in one goes there. The causal token moves to what was seen, not to when: often it stays.
 
-use super::{admit, point_write};
+use super::{admit, point_write, refuse_if_blocked};
 use crate::planning::interrupt::ShortWorkOnly;
 use crate::prepared::short_paths::{Answer, Lookup, PointPlan};
 use crate::prepared::{Prepared, VersionedPlan};
@@ -65,6 +65,7 @@ impl Session {
     /// has happened, and [`execute`](Self::execute) is to be called.
     pub fn try_execute(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Answer> {
         self.follow_system_settings();
+        refuse_if_blocked(self, prepared).ok()?;
         let Some(row) = try_point(self, prepared, params) else {
             return point_write::try_write(self, prepared, params);
         };
@@ -77,6 +78,7 @@ impl Session {
         prepared: &Prepared,
         params: &[Datum],
     ) -> Option<Option<Row>> {
+        refuse_if_blocked(self, prepared).ok()?;
         let question = point_question(self, prepared, params)?;
         let read = try_read(self, &question, &question.key)?;
         let read = follow_entry(self, &question, read)?;

@@ -32,6 +32,9 @@ use syntax::ast::{Arg, Call, Expr as Ast, ExprKind, ObjectName, OrderItem, Pos};
 
 /// Functions that are found in the schema `shanghai` too.
 const OWN_FUNCTIONS: &[&str] = &[
+    "block_statement",
+    "pin_hints",
+    "pin_plan",
     "remove_edge",
     "resolve_conflict",
     "standby_exchange",
@@ -40,6 +43,8 @@ const OWN_FUNCTIONS: &[&str] = &[
     "standby_promote",
     "standby_status",
     "standby_switch_over",
+    "unblock_statement",
+    "unpin_plan",
 ];
 
 /// The built-in functions that may be qualified with that schema.
