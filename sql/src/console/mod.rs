@@ -3,6 +3,7 @@
 //! ```text
 //! mod.rs         sessions, settings, events, the names of ranges
 //! statements.rs  the heaviest statements, their plans and traces
+//! plans.rs       the history of plans, pins and blocks
 //! tables.rs      the sizes and use of tables and indexes
 //! outline.rs     the schema without values, for debug bundles
 //! viewer.rs      who is looking
@@ -15,6 +16,7 @@
 
 mod conflicts;
 mod outline;
+mod plans;
 mod sites;
 mod statements;
 mod tables;
@@ -22,6 +24,8 @@ mod viewer;
 
 pub use conflicts::{Conflicts, conflicts, open_conflicts, resolve};
 pub use outline::{TableOutline, schema_outline};
+pub use plans::{Plans, change_rule, plans};
+pub use session::server::statement_rules::RuleChange;
 pub use sites::{Sites, sites};
 pub use statements::{StatementDetail, Statements, statement, statements};
 pub use tables::{TableOrder, Tables, tables};

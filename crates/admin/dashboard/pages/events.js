@@ -13,6 +13,7 @@ const KINDS = {
   conflict: "Conflicts",
   repair: "Repairs",
   job: "Failed jobs",
+  plan: "Plans, pins and blocks",
   backup: "Backups and restores",
   setting: "Settings",
   ddl: "Schema changes",
@@ -21,7 +22,7 @@ const KINDS = {
   failed_login: "Failed logins",
   login: "Logins",
 };
-const TONES = { node: "violet", split: "teal", conflict: "amber", setting: "blue", role: "blue", privilege: "blue", failed_login: "red", repair: "red", job: "red" };
+const TONES = { node: "violet", split: "teal", conflict: "amber", setting: "blue", role: "blue", privilege: "blue", failed_login: "red", repair: "red", job: "red", plan: "amber" };
 const COLUMNS = [
   { title: "Time", kind: "tight", cell: (event) => [h("span.muted", `${format.day(event.at)} `), format.clock(event.at)] },
   { title: "Kind", kind: "tight", cell: (event) => badge(event.kind.replace("_", " "), TONES[event.kind]) },

@@ -1,29 +1,43 @@
-// One statement: its figures, a recent slow trace as a waterfall, and its plan.
+// One statement: its figures, the history of its plans, and a recent slow trace as a waterfall.
 
 import { call } from "../api.js";
 import { card, empty, figure, h, heading, show } from "../dom.js";
 import * as format from "../format.js";
+import { blockButton, planHistory, rulesCard } from "./plans.js";
 import { levels } from "./statements.js";
 
 const NODE_COLORS = ["blue", "teal", "amber", "violet"];
 
 export function statement(...key) {
-  const parts = [h(""), h(".figures"), h(""), h("")];
+  const [dbid, , queryid] = key;
+  const path = key.map(encodeURIComponent).join("/");
+  const parts = [h(""), h(".figures"), h(""), h(""), h(""), h("")];
+  const blocking = h("span");
   const back = h("a.button", { href: "#/statements" }, "All statements");
   return {
-    element: h(".stack", heading("Statement", "Summed over all nodes, without its literals.", back), parts),
+    element: h(".stack", heading("Statement", "Summed over all nodes, without its literals.", blocking, back), parts),
     parent: "statements",
-    load: () => call(`statements/${key.map(encodeURIComponent).join("/")}`),
+    async load() {
+      const [detail, plans] = await Promise.all([call(`statements/${path}`).catch((error) => ({ error })), call(`plans/${path}`)]);
+      const [history] = plans.statements;
+      // The history outlives a restart, and the statistics do not.
+      if (detail.error && !history) throw detail.error;
+      return { ...detail, history, rules: plans.rules, unheard: plans.unheard };
+    },
     intervalMs: 5000,
-    draw({ statement, trace, plan, plan_error }) {
-      const about = h(".footer", h("span.muted", `${statement.user ?? "a role"} in ${statement.database ?? "a dropped database"}`), levels(statement));
+    draw({ statement, trace, plan, plan_error, history, rules }) {
+      const { query, user, database } = statement ?? history;
+      const owner = h("span.muted", `${user ?? "a role"} in ${database ?? "a dropped database"}, query id `, h("code", queryid));
       const contents = [
-        card(null, h("pre.text", statement.query), about),
-        figures(statement),
+        card(null, h("pre.text", query), h(".footer", owner, statement && levels(statement))),
+        statement && figures(statement),
+        rulesCard(rules),
+        history && planHistory(history),
         card("A recent slow execution", trace ? waterfall(trace) : empty("None has been traced lately. The setting trace_interval says how often one is.")),
-        (plan || plan_error) && card("Plan", plan ? h(".scroll", h("pre", plan.join("\n"))) : empty(plan_error)),
+        (plan || plan_error) && card("Plan for its values now", plan ? h(".scroll", h("pre", plan.join("\n"))) : empty(plan_error)),
       ];
       parts.forEach((part, at) => show(part, contents[at]));
+      show(blocking, !rules.some((rule) => rule.kind === "block") && blockButton({ dbid, queryid }));
     },
   };
 }

@@ -3,6 +3,7 @@
 import { call } from "../api.js";
 import { badge, bar, card, choice, empty, h, heading, search, show, table } from "../dom.js";
 import * as format from "../format.js";
+import { regressions, rulesCard } from "./plans.js";
 
 const FETCHED = 500;
 const SHOWN = 100;
@@ -27,11 +28,13 @@ function levelsInBrief(statement) {
 
 export function statements() {
   const view = { text: "", order: "total_ms" };
-  const list = h("");
+  const [slower, rules, list] = [h(""), h(""), h("")];
   let data = null;
 
   function draw(newest) {
     data = newest;
+    show(slower, regressions(data.plans.statements));
+    show(rules, rulesCard(data.plans.rules));
     const matches = (statement) => statement.query.toLowerCase().includes(view.text.toLowerCase());
     const rows = data.statements.filter(matches).toSorted((a, b) => b[view.order] - a[view.order]).slice(0, SHOWN);
     const footer = h(".footer", h("span.muted", `${rows.length} of ${format.count(data.count)} statements since ${format.moment(data.since)}`));
@@ -41,8 +44,11 @@ export function statements() {
   const change = (changes) => Object.assign(view, changes) && data && draw(data);
   const controls = [choice("Order", ORDERS, (order) => change({ order })), search("Filter by text", (text) => change({ text }))];
   return {
-    element: h(".stack", heading("Statements", "What the cluster spends its time on. Open one for its plan and a trace.", controls), list),
-    load: () => call(`statements?limit=${FETCHED}`),
+    element: h(".stack", heading("Statements", "What the cluster spends its time on. Open one for its plans and a trace.", controls), slower, rules, list),
+    async load() {
+      const [heaviest, plans] = await Promise.all([call(`statements?limit=${FETCHED}`), call("plans")]);
+      return { ...heaviest, plans };
+    },
     intervalMs: 4000,
     draw,
   };

@@ -1,6 +1,6 @@
 //! The JSON API under `/api/v1`. docs/reference/api.md describes each route.
 
-use super::{Watched, guard, health_of, login, ranges};
+use super::{Watched, guard, health_of, login, plans, ranges};
 use crate::status::{ClusterStatus, Health, MINUTE_MS};
 use axum::extract::{DefaultBodyLimit, FromRequestParts, Path, Query, State};
 use axum::http::StatusCode;
@@ -28,6 +28,10 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/ranges", get(ranges::list))
         .route("/statements", get(statements))
         .route("/statements/{dbid}/{userid}/{queryid}", get(statement))
+        .route("/plans", get(plans::noteworthy))
+        .route("/plans/{dbid}/{userid}/{queryid}", get(plans::of_statement))
+        .route("/pins/{dbid}/{queryid}", put(plans::pin).delete(plans::unpin))
+        .route("/blocks/{dbid}/{queryid}", put(plans::block).delete(plans::unblock))
         .route("/sessions", get(sessions))
         .route("/prepared", get(prepared))
         .route("/tables", get(tables))
@@ -71,7 +75,7 @@ impl From<SqlError> for ApiError {
             ("42501", _) => StatusCode::FORBIDDEN,
             (_, Some("28")) => StatusCode::UNAUTHORIZED,
             ("55P02", _) | (_, Some("22" | "42" | "0A")) => StatusCode::BAD_REQUEST,
-            (_, Some("23" | "40" | "55")) => StatusCode::CONFLICT,
+            (_, Some("23" | "40" | "54" | "55")) => StatusCode::CONFLICT,
             (_, Some("53" | "57" | "58")) => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
@@ -130,7 +134,7 @@ impl FromRequestParts<Arc<Watched>> for Asker {
 }
 
 /// Runs to its end also if the client leaves, so that a stored change is also announced.
-async fn to_the_end<T: Send + 'static>(
+pub(super) async fn to_the_end<T: Send + 'static>(
     change: impl Future<Output = Result<T, SqlError>> + Send + 'static,
 ) -> Result<T, SqlError> {
     tokio::spawn(change).await.unwrap_or_else(|error| Err(SqlError::internal(error.to_string())))

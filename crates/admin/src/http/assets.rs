@@ -29,6 +29,7 @@ const FILES: &[(&str, &str)] = &files![
     "pages/network.js",
     "pages/node.js",
     "pages/overview.js",
+    "pages/plans.js",
     "pages/ranges.js",
     "pages/sessions.js",
     "pages/settings.js",

@@ -6,6 +6,7 @@
 //! safe_to_stop.rs  whether any one node can stop (pure)
 //! api.rs     /api/v1
 //! ranges.rs  /api/v1/ranges
+//! plans.rs   /api/v1/plans, /api/v1/pins, /api/v1/blocks
 //! assets.rs  the dashboard's files
 //! guard.rs   which requests are refused
 //! login.rs   who sends a request
@@ -15,6 +16,7 @@ mod api;
 mod assets;
 mod guard;
 mod login;
+mod plans;
 pub(crate) mod ranges;
 mod readiness;
 mod safe_to_stop;
