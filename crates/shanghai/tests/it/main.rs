@@ -51,6 +51,7 @@ mod partitions;
 mod past;
 mod pgbench;
 mod placement;
+mod plan_control;
 mod planted_bugs;
 mod privileges;
 mod prometheus;

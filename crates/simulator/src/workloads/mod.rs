@@ -32,6 +32,7 @@
 //! | `migrations.rs` | Schema changes keep the rows, and indexes equal their tables. |
 //! | `snapshots.rs` | A kept snapshot shows the same rows twice, also through the column cache, or fails. |
 //! | `backups.rs` | A restore gives the rows of its moment. |
+//! | `plans.rs` | A pinned plan gives the same answers, and all nodes obey the same blocks. |
 //!
 //! Any table may also have [`features`], each with a checker. [`drills`] follow the load.
 
@@ -55,6 +56,7 @@ mod notifications;
 mod on_call;
 mod outcomes;
 mod periods;
+mod plans;
 mod prepared;
 mod provisional;
 mod ranges;
@@ -190,6 +192,7 @@ const CROSSERS: &[(u64, Kind)] = &[
     (60, Kind::of::<snapshots::Snapshots>()),
     (15, Kind::of::<backups::Backups>()),
     (40, Kind::of::<crate::rules::Contention>()),
+    (25, Kind::of::<plans::Plans>()),
 ];
 
 /// A [`Workload`] whose operations are JSON.
