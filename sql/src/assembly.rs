@@ -1,5 +1,6 @@
 //! Puts a server together with its services.
 
+use crate::advice::Advisor;
 use crate::backups::export::BackupJob;
 use crate::backups::restore::RestoreJob;
 use crate::backups::{BackupSchedule, Backups};
@@ -34,6 +35,7 @@ static JOB_KINDS: Kinds<Server> = Kinds {
 pub fn start(kv: Arc<dyn KvStore>, config: ServerConfig) -> Arc<Server> {
     functions::install();
     let mut services = Services::default();
+    services.advice.register(Box::new(Advisor));
     services.backups.register(Box::new(Backups::default()));
     services.feeds.register(Box::new(Feeds::default()));
     services.subscriptions.register(Box::new(Subscriptions));

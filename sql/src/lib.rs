@@ -6,6 +6,7 @@
 //! ```text
 //! assembly.rs     puts a server together
 //! console/        what the dashboard shows and does
+//! advice.rs       gathers the workload for the index advisor
 //! backups/        backup and restore, as jobs
 //! standby/        follows another cluster, and takes its place
 //! subscriptions/  applies the streams of other servers, as jobs
@@ -18,6 +19,7 @@
 //!
 //! Invariants: no other crate of the SQL layer depends on this one. A service runs SQL only in an internal session.
 
+mod advice;
 mod assembly;
 mod backups;
 mod change_jobs;

@@ -1,10 +1,12 @@
 //! CREATE and ALTER EXTENSION.
 
-use crate::{CatalogChange, NewType, NewTypeKind, TypeChange, types};
+use crate::{CatalogChange, NewType, NewTypeKind, NewView, TypeChange, grant, types, view};
+use catalog::acl::{Acl, PUBLIC};
 use catalog::builtin::{BOOTSTRAP_ROLE, class};
 use catalog::extension::{Extension, ExtensionDescriptor};
-use catalog::{CommentKey, ObjectKey, Oid, Result};
+use catalog::{CommentKey, ObjectKey, Oid, Privileges, Result, Securable, ViewDescriptor};
 use sql_error::{SqlError, sqlstate};
+use syntax::schema::SecurableKind;
 
 /// The caller has checked that the database does not have it. The extension that it requires is created too, if that is missing.
 ///
@@ -32,6 +34,19 @@ pub fn create_extension(
     extension.oid_domain.map_or(Ok(()), |name| create_domain(change, schema, name))
 }
 
+/// One of [`Extension::views`]. Like a system view, it belongs to the bootstrap role, and every role may read it.
+///
+/// # Errors
+/// 42P07 if the schema has a relation of its name.
+pub fn create_member_view(change: &mut CatalogChange, new: NewView) -> Result<()> {
+    let oid = view::create_view(change, new)?;
+    change.put_view(ViewDescriptor { owner: BOOTSTRAP_ROLE, ..change.edit_view(oid)? });
+    let mut acl = Acl::default_for(SecurableKind::Table, BOOTSTRAP_ROLE);
+    acl.merge(&Acl::granted_by(BOOTSTRAP_ROLE, &[(PUBLIC, Privileges::SELECT)]));
+    grant::set_acl(change, Securable::Relation(oid), Some(acl));
+    Ok(())
+}
+
 fn create_domain(change: &mut CatalogChange, schema: Oid, name: &str) -> Result<()> {
     let kind = NewTypeKind::Domain {
         base: datum::SqlType::Oid.into(),
@@ -45,17 +60,26 @@ fn create_domain(change: &mut CatalogChange, schema: Oid, name: &str) -> Result<
     types::alter_type(change, oid, &TypeChange::Owner(BOOTSTRAP_ROLE))
 }
 
-/// An extension finds its domain by schema and name, so only the extension may `verb` it.
+/// An extension finds its domain and its views by schema and name, so only the extension may `verb` them.
 ///
 /// # Errors
 /// 2BP01.
-pub fn refuse_member(change: &CatalogChange, ty: Oid, verb: &str) -> Result<()> {
+pub fn refuse_member(change: &CatalogChange, object: Oid, verb: &str) -> Result<()> {
     let catalog = &change.catalog;
-    let mut all = catalog.extensions_of(change.database);
-    let extension = all.find(|own| catalog.extension_domain(own) == Some(ty));
-    let Some((extension, ty)) = extension.zip(catalog.defined_type(ty)) else { return Ok(()) };
+    let has_it = |own: &ExtensionDescriptor| {
+        catalog.extension_domain(own) == Some(object)
+            || catalog.extension_views(own).contains(&object)
+    };
+    let Some(extension) = catalog.extensions_of(change.database).find(|own| has_it(own)) else {
+        return Ok(());
+    };
+    let member = match (catalog.view(object), catalog.defined_type(object)) {
+        (Some(view), _) => format!("view {}", view.name),
+        (None, Some(ty)) => format!("type {}", ty.name),
+        (None, None) => return Ok(()),
+    };
     let message =
-        format!("cannot {verb} type {} because extension {} requires it", ty.name, extension.name);
+        format!("cannot {verb} {member} because extension {} requires it", extension.name);
     Err(SqlError::new(sqlstate::DEPENDENT_OBJECTS_STILL_EXIST, message))
 }
 
@@ -67,11 +91,18 @@ pub fn move_extension(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Resu
     let Some(own) = change.catalog.extension(oid).filter(|own| own.schema != schema) else {
         return Ok(());
     };
-    let domain = change.catalog.extension_domain(own);
+    let (domain, views) =
+        (change.catalog.extension_domain(own), change.catalog.extension_views(own));
     let moved = ExtensionDescriptor { schema, ..ExtensionDescriptor::clone(own) };
     change.expect_permanent_schema(schema, &moved.name)?;
     Extension::named(&moved.name).map_or(Ok(()), |own| expect_free_names(change, own, schema))?;
     change.put_extension(moved);
+    for oid in views {
+        let view = ViewDescriptor { schema, ..change.edit_view(oid)? };
+        change.expect_free_name(schema, &view.name)?;
+        types::expect_free_type_name(change, schema, &view.name)?;
+        change.put_view(view);
+    }
     domain.map_or(Ok(()), |oid| types::alter_type(change, oid, &TypeChange::SetSchema(schema)))
 }
 

@@ -7,6 +7,7 @@
 //! From the top down; a module imports only those after it:
 //!
 //! ```text
+//! hypothetical indexes that exist only in a copy of the catalog
 //! checkpoint   what a job stores so that another node can continue its change
 //! private      a transaction's uncommitted changes, their locks, and their rebase
 //! template     CREATE DATABASE ... TEMPLATE
@@ -45,6 +46,7 @@ pub mod event_trigger;
 pub mod extension;
 pub mod function_results;
 pub mod grant;
+pub mod hypothetical;
 pub mod namespace;
 pub mod policy;
 pub mod private;

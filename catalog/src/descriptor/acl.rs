@@ -143,7 +143,7 @@ impl Acl {
         Acl::granted_by(owner, &[(PUBLIC, of_public), (owner, of_owner)])
     }
 
-    pub(crate) fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
+    pub fn granted_by(grantor: Oid, grants: &[(Oid, Privileges)]) -> Self {
         let mut acl = Self::default();
         for &(grantee, privileges) in grants {
             acl.add(AclItem { grantee, grantor, privileges, grantable: Privileges::empty() });

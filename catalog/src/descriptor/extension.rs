@@ -27,11 +27,13 @@ pub struct Extension {
     pub requires: Option<&'static str>,
     /// A domain over `oid` that is created with it, in its schema.
     pub oid_domain: Option<&'static str>,
+    /// The name and the query of each view that is created with it, in its schema. `@schema@` stands for that schema.
+    pub views: &'static [(&'static str, &'static str)],
     types: &'static [&'static str],
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 20] = [
+pub static EXTENSIONS: [Extension; 21] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -150,6 +152,30 @@ pub static EXTENSIONS: [Extension; 20] = [
             "skeys",
             "slice",
             "svals",
+        ],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "hypopg",
+        version: "1.5.0",
+        comment: "Hypothetical indexes for PostgreSQL",
+        since: Since(9),
+        views: &[
+            ("hypopg_list_indexes", include_str!("../builtin/hypopg_list_indexes.sql")),
+            ("hypopg_hidden_indexes", include_str!("../builtin/hypopg_hidden_indexes.sql")),
+        ],
+        functions: &[
+            "hypopg",
+            "hypopg_create_index",
+            "hypopg_drop_index",
+            "hypopg_get_indexdef",
+            "hypopg_hidden_indexes",
+            "hypopg_hide_index",
+            "hypopg_relation_size",
+            "hypopg_reset",
+            "hypopg_reset_index",
+            "hypopg_unhide_all_indexes",
+            "hypopg_unhide_index",
         ],
         ..Extension::PLAIN
     },
@@ -321,6 +347,7 @@ impl Extension {
         since: Since::ALWAYS,
         requires: None,
         oid_domain: None,
+        views: &[],
         types: &[],
         functions: &[],
     };

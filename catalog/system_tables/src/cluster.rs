@@ -35,6 +35,7 @@ pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
     Some(match name {
         "nodes" => nodes,
         "edges" => operations::edges,
+        "index_advice" => crate::advice::index_advice,
         "ranges" => ranges,
         "conflicts" => conflicts,
         "provisional_writes" => provisional_writes,

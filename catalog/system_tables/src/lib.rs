@@ -26,6 +26,7 @@
 //! shared_depend       pg_shdepend
 //! types               pg_type, pg_range
 //! activity            pg_stat_statements, pg_stat_database, pg_stat_*_tables
+//! advice              shanghai.index_advice
 //! collations          pg_collation
 //! defined_types       users' types in pg_type, pg_enum
 //! extensions          pg_extension, pg_available_extensions
@@ -48,6 +49,7 @@
 //! - No row has more or fewer values than its relation has columns.
 
 mod activity;
+mod advice;
 mod cluster;
 mod collations;
 mod constraints;
@@ -87,6 +89,7 @@ pub use context::activity::{
     ChangeKind, ChangePhase, ChangeProgress, DatabaseUsage, FunctionUsage, PreparedTransactionInfo,
     RelationUsage, SpanInfo, StatementInfo, StatementsInfo, TimesInfo, TlsInfo, UsageInfo,
 };
+pub use context::advice::{AdviceInfo, AdviceKind};
 pub use context::operations::{
     EdgeInfo, EdgeState, JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo,
     VersionInfo,
@@ -102,5 +105,6 @@ pub use dispatch::rows;
 pub use feeds::{shows_slots, shows_subscriptions};
 pub use privileges::{array as acl_array, object_acl};
 pub use publications::column_numbers;
+pub use relations::index_row;
 pub use routines::LANGUAGES;
 pub use row::HIDDEN_TEXT;

@@ -411,7 +411,8 @@ fn pg_index(table: &VirtualTable, catalog: &Catalog, context: &VirtualContext) -
     rows
 }
 
-fn index_row(
+/// The row of `table`, which is `pg_index`, for an index of `stored`.
+pub fn index_row(
     table: &VirtualTable,
     stored: &TableDescriptor,
     index: &IndexDescriptor,

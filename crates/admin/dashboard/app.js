@@ -6,6 +6,7 @@
 import { call } from "./api.js";
 import { badge, h, show } from "./dom.js";
 import * as format from "./format.js";
+import { advice } from "./pages/advice.js";
 import { conflicts } from "./pages/conflicts.js";
 import { events } from "./pages/events.js";
 import { jobs } from "./pages/jobs.js";
@@ -22,7 +23,7 @@ import { statement } from "./pages/statement.js";
 import { statements } from "./pages/statements.js";
 import { tables } from "./pages/tables.js";
 
-const PAGES = new Map(Object.entries({ overview, node, network, sites, ranges, tables, statements, statement, sessions, locks, conflicts, jobs, settings, events }));
+const PAGES = new Map(Object.entries({ overview, node, network, sites, ranges, tables, statements, statement, advice, sessions, locks, conflicts, jobs, settings, events }));
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 

@@ -21,6 +21,16 @@ use syntax::{Result, Statement};
 /// # Errors
 /// PostgreSQL's, with positions in the statement's own text.
 pub fn bind(statement: &Statement, context: &BindContext<'_>) -> Result<Planned> {
+    let mut planned = bind_with_values(statement, context)?;
+    // A generic plan needs no values, so the statement takes only those that the client has declared.
+    if matches!(&planned.plan, Plan::Explain(explain) if explain.options.generic) {
+        planned.params.truncate(context.param_types.len());
+        planned.param_modifiers.clear();
+    }
+    Ok(planned)
+}
+
+fn bind_with_values(statement: &Statement, context: &BindContext<'_>) -> Result<Planned> {
     let free = context.param_types.len();
     let (planned, values) = bind_once(
         statement,

@@ -203,8 +203,11 @@ pub(super) fn apply(
         }
         DdlPlan::Collation(own) => collation::change_collation(change, own)?,
         DdlPlan::TextSearch(own) => schema_changes::text_search::change_text_search(change, own)?,
-        DdlPlan::CreateExtension { extension, schema } => {
-            extension::create_extension(change, extension, *schema)?
+        DdlPlan::CreateExtension { extension, schema, views } => {
+            extension::create_extension(change, extension, *schema)?;
+            views
+                .iter()
+                .try_for_each(|view| extension::create_member_view(change, view.clone()))?;
         }
         DdlPlan::MoveExtension { extension, schema } => {
             extension::move_extension(change, *extension, *schema)?
@@ -214,7 +217,10 @@ pub(super) fn apply(
             removal::drop_extensions(change, extensions, behavior(*cascade))?;
         }
         DdlPlan::AlterRelation { relation, action } => match action {
-            AlterRelation::Rename(to) => table::rename_relation(change, *relation, to)?,
+            AlterRelation::Rename(to) => {
+                extension::refuse_member(change, *relation, "rename")?;
+                table::rename_relation(change, *relation, to)?;
+            }
             AlterRelation::RenameColumn { from, to, only } => {
                 change.set_only(*only);
                 column::rename_column(change, *relation, from, to)?;
@@ -228,7 +234,10 @@ pub(super) fn apply(
             AlterRelation::IndexOptions(options) => {
                 table::set_index_options(change, *relation, options)?
             }
-            AlterRelation::SetSchema(schema) => table::set_schema(change, *relation, *schema)?,
+            AlterRelation::SetSchema(schema) => {
+                extension::refuse_member(change, *relation, "move")?;
+                table::set_schema(change, *relation, *schema)?;
+            }
             AlterRelation::Owner(role) => table::set_owner(change, *relation, *role)?,
         },
         DdlPlan::CreateRole { .. }

@@ -3,6 +3,7 @@
 //! As in PostgreSQL, work counts whether or not its transaction commits.
 
 use catalog::Oid;
+use core_domain::time::cluster_micros;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ pub struct Counters {
     inserted: AtomicU64,
     updated: AtomicU64,
     deleted: AtomicU64,
+    /// When this node first used the table that it belongs to, in microseconds since 1970. The relation is at least that old.
+    first_seen: i64,
 }
 
 #[derive(Default)]
@@ -70,7 +73,13 @@ impl Usage {
     /// The counters outlive changes of the relation's definition.
     #[inline]
     pub fn of(&self, relation: Oid) -> Arc<Counters> {
-        self.0.lock().entry(relation).or_default().clone()
+        let new = || Arc::new(Counters { first_seen: cluster_micros(), ..Counters::default() });
+        self.0.lock().entry(relation).or_insert_with(new).clone()
+    }
+
+    /// For each relation, a time at which it existed already.
+    pub fn first_seen(&self) -> HashMap<Oid, i64> {
+        self.0.lock().iter().map(|(oid, counters)| (*oid, counters.first_seen)).collect()
     }
 
     #[inline]

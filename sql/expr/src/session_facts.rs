@@ -9,8 +9,8 @@ mod connection;
 mod objects;
 
 pub use commands::{
-    Administration, AdvisoryKey, AdvisoryLocking, NotifyChannels, ReplicationCall, RuleCall,
-    SequenceAccess, StandbyCall, StatisticsReset,
+    Administration, AdvisoryKey, AdvisoryLocking, HypopgCall, NotifyChannels, ReplicationCall,
+    RuleCall, SequenceAccess, StandbyCall, StatisticsReset,
 };
 pub use connection::{ConnectionInfo, TransactionInfo};
 pub use objects::{

@@ -41,6 +41,7 @@ pub(crate) fn registry() -> Registry {
     assignment::register_points(r);
     operators::compare::register_transaction_ids(r);
     system::privileges::register_aclitem(r);
+    extensions::hypopg::register(r);
     markings::apply(r.definitions_mut());
     pins::apply(r.definitions_mut());
     registry

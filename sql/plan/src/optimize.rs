@@ -74,6 +74,20 @@ pub trait Tables {
     fn may_use_partition(&self, _table: Oid, _partition: Oid) -> bool {
         true
     }
+
+    /// Called each time that the optimizer looks for ways to a table's rows. The index advisor derives its candidates from these.
+    fn note_request(&self, _request: AccessRequest<'_>) {}
+}
+
+/// What an index could do for one read of a table. Expressions have the table's columns by ordinal. Higher numbers are values
+/// from elsewhere, such as the left row of a lookup join.
+#[derive(Clone, Copy)]
+pub struct AccessRequest<'a> {
+    pub table: &'a TableDescriptor,
+    pub conjuncts: &'a [Expr],
+    pub order: &'a [SortKey],
+    /// The ordinals that are read besides those of the conjuncts. `None`: the rows themselves are needed.
+    pub columns: Option<&'a [usize]>,
 }
 
 #[derive(Clone, Copy)]

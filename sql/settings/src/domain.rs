@@ -280,7 +280,7 @@ pub(super) fn isolation(value: &str) -> IsolationLevel {
 }
 
 /// The schema names of a search path, `$user` replaced.
-pub(super) fn search_path(value: &str, user: &str) -> Vec<String> {
+pub fn search_path(value: &str, user: &str) -> Vec<String> {
     let mut names = identifiers(value, ',');
     // The role `shanghai` has no schema of its own: the one of that name is the system's.
     names.retain(|name| name != "$user" || user != "shanghai");

@@ -16,6 +16,7 @@ mod session;
 pub mod system;
 pub mod version;
 
+pub use domain::search_path;
 pub use session::{
     Actor, ColumnCacheMode, Delegate, Distribution, Effective, Identity, Restriction,
     RoutineSettings, SavedSetting, Settings, UNPRIVILEGED, identifiers, ignored, is_causal_token,

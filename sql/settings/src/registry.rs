@@ -391,6 +391,18 @@ const OWN: &[Spec] = &[
     user("ivfflat.iterative_scan", "off", Domain::Enum(&["off", "relaxed_order"]), NO_EFFECT),
     unused("ivfflat.max_probes", "32768", LISTS, UNTIL_LIMIT),
     user(
+        "hypopg.enabled",
+        "on",
+        Domain::Bool,
+        "Lets EXPLAIN see the session's hypothetical indexes, and overlook its hidden ones.",
+    ),
+    user(
+        "unused_index_age",
+        "604800",
+        SECONDS,
+        "Sets how long an index must have gone without a scan before shanghai.index_advice calls it unused.",
+    ),
+    user(
         "pg_trgm.similarity_threshold",
         "0.3",
         FRACTION,
@@ -547,7 +559,7 @@ const OWN: &[Spec] = &[
         "plan_cache_mode",
         "auto",
         Domain::Enum(&["auto", "force_generic_plan", "force_custom_plan"]),
-        NO_EFFECT,
+        "With force_generic_plan, EXPLAIN EXECUTE with only NULL arguments shows the plan for unknown values.",
     ),
     user("constraint_exclusion", "partition", Domain::Enum(&["partition", "on", "off"]), NO_EFFECT),
     user("deadlock_timeout", "1000", MS, NO_EFFECT),

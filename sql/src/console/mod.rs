@@ -5,6 +5,7 @@
 //! statements.rs  the heaviest statements, their plans and traces
 //! plans.rs       the history of plans, pins and blocks
 //! tables.rs      the sizes and use of tables and indexes
+//! advice.rs      the index advice
 //! outline.rs     the schema without values, for debug bundles
 //! viewer.rs      who is looking
 //! conflicts.rs   provisional writes and conflicts
@@ -14,6 +15,7 @@
 //! Nothing here needs a quorum to be read: each answer has what this node knows and what the others tell it in time, and
 //! names the nodes that are missing. Times are milliseconds since 1970.
 
+mod advice;
 mod conflicts;
 mod outline;
 mod plans;
@@ -22,6 +24,7 @@ mod statements;
 mod tables;
 mod viewer;
 
+pub use advice::{Advice, advice};
 pub use conflicts::{Conflicts, conflicts, open_conflicts, resolve};
 pub use outline::{TableOutline, schema_outline};
 pub use plans::{Plans, change_rule, plans};

@@ -27,6 +27,15 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     if let Some(domain) = catalog.extension_domain(own) {
         add(Object::Type(domain), Edge::Auto);
     }
+    let views = catalog.extension_views(own);
+    for view in &views {
+        add(Object::Relation(*view), Edge::Auto);
+    }
+    // Its own views call its functions.
+    let add = &mut |object, edge| match object {
+        Object::Relation(oid) if views.contains(&oid) => {}
+        _ => add(object, edge),
+    };
     for other in catalog.extensions_of(own.database) {
         if Extension::named(&other.name).is_some_and(|other| other.requires == Some(&own.name)) {
             add(Object::Extension(other.oid), Edge::Normal);

@@ -118,6 +118,7 @@ pub fn drop_relations(
 ) -> Result<()> {
     let mut targets = Vec::new();
     for oid in oids {
+        crate::extension::refuse_member(change, *oid, "drop")?;
         match change.catalog.relation_by_oid(*oid) {
             Some(Relation::Index(table, index)) => {
                 if let Some(parent) = index.parent.filter(|parent| !oids.contains(parent)) {

@@ -1,6 +1,7 @@
 //! What system relations need to know beyond the catalog. The session fills it in.
 
 pub(crate) mod activity;
+pub(crate) mod advice;
 pub(crate) mod operations;
 pub(crate) mod plans;
 pub(crate) mod sought;
@@ -61,6 +62,8 @@ pub struct VirtualContext {
     pub jobs: Vec<JobInfo>,
     pub recoverable: Vec<operations::RecoverableInfo>,
     pub edges: Vec<operations::EdgeInfo>,
+    /// It has only what the role may see.
+    pub advice: Vec<advice::AdviceInfo>,
     pub sequence_reserves: Vec<operations::ReserveInfo>,
     pub slots: Vec<SlotInfo>,
     /// Their connection strings have only what the role may see.

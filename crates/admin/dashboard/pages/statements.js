@@ -26,8 +26,9 @@ function levelsInBrief(statement) {
   return h("span.bar.stacked", { title }, Object.entries(LEVEL_TONES).map(part));
 }
 
-export function statements() {
-  const view = { text: "", order: "total_ms" };
+/** The address may name a query id to filter by. */
+export function statements(queryid = "") {
+  const view = { text: queryid, order: "total_ms" };
   const [slower, rules, list] = [h(""), h(""), h("")];
   let data = null;
 
@@ -35,7 +36,7 @@ export function statements() {
     data = newest;
     show(slower, regressions(data.plans.statements));
     show(rules, rulesCard(data.plans.rules));
-    const matches = (statement) => statement.query.toLowerCase().includes(view.text.toLowerCase());
+    const matches = (statement) => statement.queryid === view.text || statement.query.toLowerCase().includes(view.text.toLowerCase());
     const rows = data.statements.filter(matches).toSorted((a, b) => b[view.order] - a[view.order]).slice(0, SHOWN);
     const footer = h(".footer", h("span.muted", `${rows.length} of ${format.count(data.count)} statements since ${format.moment(data.since)}`));
     show(list, card(null, rows.length > 0 ? [table(columns(data), rows), footer] : empty("No statement matches.")));
@@ -43,6 +44,7 @@ export function statements() {
 
   const change = (changes) => Object.assign(view, changes) && data && draw(data);
   const controls = [choice("Order", ORDERS, (order) => change({ order })), search("Filter by text", (text) => change({ text }))];
+  controls[1].value = queryid;
   return {
     element: h(".stack", heading("Statements", "What the cluster spends its time on. Open one for its plans and a trace.", controls), slower, rules, list),
     async load() {

@@ -35,6 +35,7 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/sessions", get(sessions))
         .route("/prepared", get(prepared))
         .route("/tables", get(tables))
+        .route("/advice", get(advice))
         .route("/network", get(network))
         .route("/sites", get(sites))
         .route("/sessions/{pid}/{action}", post(interrupt))
@@ -176,6 +177,22 @@ struct TableChoice {
 async fn tables(running: Running, _: Asker, Query(choice): Query<TableChoice>) -> Answer<Tables> {
     let limit = choice.limit.unwrap_or(TABLES_DEFAULT);
     Ok(Json(sql::console::tables(running.server(), &choice.name, choice.order, limit).await?))
+}
+
+#[derive(Deserialize)]
+struct DatabaseChoice {
+    database: Option<String>,
+}
+
+async fn advice(
+    running: Running,
+    Asker(viewer): Asker,
+    Query(DatabaseChoice { database }): Query<DatabaseChoice>,
+) -> Answer<sql::console::Advice> {
+    // It runs to its end, so that its session is closed.
+    let read =
+        async move { sql::console::advice(running.server(), &viewer, database.as_deref()).await };
+    Ok(Json(to_the_end(read).await?))
 }
 
 #[derive(Deserialize)]

@@ -21,6 +21,7 @@ const FILES: &[(&str, &str)] = &files![
     "format.js",
     "history.js",
     "theme.js",
+    "pages/advice.js",
     "pages/conflicts.js",
     "pages/events.js",
     "pages/jobs.js",

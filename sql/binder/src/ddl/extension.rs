@@ -1,13 +1,22 @@
 //! CREATE, ALTER and DROP EXTENSION.
 
+use super::view::new_view;
+use crate::context::BindContext;
+use crate::facts::BindFacts;
 use crate::planned::{ddl, planned, skip};
 use crate::state::Binder;
-use catalog::Oid;
-use catalog::extension::Extension;
+use catalog::builtin::BOOTSTRAP_ROLE;
+use catalog::extension::{Extension, ExtensionDescriptor};
+use catalog::temporary::is_temporary;
+use catalog::{Oid, Rights};
+use datum::keywords::quote_identifier;
+use expr::{EvalContext, ParamTypes, Resolver};
 use plan::{DdlPlan, Plan, Planned, Tag, UtilityPlan};
+use schema_changes::NewView;
 use sql_error::{SqlError, sqlstate};
+use std::sync::atomic::AtomicBool;
 use syntax::Result;
-use syntax::ast::{ExtensionStmt, Ident};
+use syntax::ast::{ExtensionStmt, Ident, Stmt};
 
 const CREATE: &str = "CREATE EXTENSION";
 
@@ -122,7 +131,51 @@ fn create_extension(
         Some(schema) => binder.schema(&schema.name, schema.pos)?,
         None => catalog.creation_schema(database, &binder.search_path)?,
     };
-    Ok(ddl(DdlPlan::CreateExtension { extension, schema }, CREATE))
+    let views = member_views(binder, extension, schema)?;
+    Ok(ddl(DdlPlan::CreateExtension { extension, schema, views }, CREATE))
+}
+
+/// Binds the views of `extension` as if it were installed in `schema`, with only `pg_catalog` in the search path.
+fn member_views(binder: &Binder<'_>, extension: &Extension, schema: Oid) -> Result<Vec<NewView>> {
+    // CREATE EXTENSION refuses the system's schemas and the temporary one.
+    let stored = binder.context.catalog.schema(schema).filter(|_| !is_temporary(schema));
+    let Some(stored) = stored.filter(|_| !extension.views.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let (mut catalog, database) = (binder.context.catalog.clone(), binder.context.database);
+    let (oid, name) = (catalog.next_oid(), extension.name.to_owned());
+    let installed = ExtensionDescriptor { oid, database, schema, name, owner: BOOTSTRAP_ROLE };
+    catalog.extensions.insert(oid, installed.into());
+    let (rights, path) =
+        (Rights::unrestricted(BOOTSTRAP_ROLE), ["pg_catalog", "pg_temp"].map(String::from));
+    let context = BindContext {
+        catalog: &catalog,
+        search_path: &path,
+        param_types: &[],
+        rights: &rights,
+        ..*binder.context
+    };
+    let schema = quote_identifier(&stored.name);
+    // The views would call a user's function in place of the extension's.
+    for function in extension.members() {
+        if !catalog.resolve_routines(database, &[], Some(&stored.name), function).is_empty() {
+            let message = format!("function {schema}.{function} already exists");
+            return Err(SqlError::new(sqlstate::DUPLICATE_FUNCTION, message));
+        }
+    }
+    let bind_view = |(name, query): &(&str, &str)| {
+        let sql = format!("CREATE VIEW {schema}.{name} AS {}", query.replace("@schema@", &schema));
+        let statement = syntax::parse_one(&sql, catalog::TABLE_OPTIONS)?;
+        let Stmt::CreateView { name, columns, query, definition, .. } = &*statement.ast else {
+            return Err(SqlError::internal("an extension's view is no CREATE VIEW"));
+        };
+        let params = ParamTypes::new(Vec::new());
+        let facts = BindFacts { context: &context, is_stored_text: AtomicBool::default() };
+        let eval = EvalContext::new(context.types, &facts);
+        let binder = &mut Binder::new(&facts, &statement.text, Resolver::new(&eval, &params));
+        new_view(binder, name, columns, query, definition)
+    };
+    extension.views.iter().map(bind_view).collect()
 }
 
 /// # Errors

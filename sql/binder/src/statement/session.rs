@@ -243,11 +243,7 @@ fn bind_explain(
             | Stmt::DeclareCursor { .. }
             | Stmt::CreateTableAs(_)
     );
-    let is_generic = words.options.iter().any(|(name, value)| {
-        name.name == "generic_plan"
-            && option_is_on(&value.clone().map_or(OptionValue::None, OptionValue::Word))
-    });
-    if is_generic && options.analyze {
+    if options.generic && options.analyze {
         let message = "EXPLAIN options ANALYZE and GENERIC_PLAN cannot be used together";
         return Err(SqlError::new("22023", message));
     }
@@ -263,9 +259,6 @@ fn bind_explain(
         if options.analyze {
             return Err(SqlError::unsupported("EXPLAIN ANALYZE of a schema change"));
         }
-    }
-    if is_generic && !binder.resolver.params.snapshot().is_empty() {
-        return Err(SqlError::unsupported("EXPLAIN (GENERIC_PLAN) with parameters"));
     }
     let ty = match options.format {
         ExplainFormat::Text | ExplainFormat::Yaml => SqlType::Text,
@@ -318,7 +311,8 @@ fn explain_option(
         "buffers" => options.buffers = on,
         "settings" => options.settings = on,
         "wal" => options.wal = on,
-        "generic_plan" | "memory" | "serialize" => {}
+        "generic_plan" => options.generic = on,
+        "memory" | "serialize" => {}
         "format" => {
             options.format = match value.unwrap_or("").to_ascii_lowercase().as_str() {
                 "text" => ExplainFormat::Text,

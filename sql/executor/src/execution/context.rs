@@ -6,7 +6,7 @@ use crate::displaced::{self, Displaced};
 use crate::large_values::ValueReader;
 use crate::profile::Profile;
 use crate::statistics::activity::Changes;
-use crate::table_code::TableCode;
+use crate::table_code::{TableCode, TableCodes};
 use crate::unseen::Unseen;
 use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::{
@@ -82,6 +82,8 @@ pub struct ExecContext {
     pub displaced: Option<Arc<Displaced>>,
     /// Under EXPLAIN ANALYZE.
     pub profile: Option<Arc<Profile>>,
+    /// Takes the place of the node's cache while `catalog` has hypothetical indexes.
+    pub own_codes: Option<Arc<TableCodes>>,
     /// Counts the scans of vector indexes that have gone on in no order. The sort above such a scan must then read all its rows.
     pub unordered_scans: AtomicU32,
 }
@@ -92,7 +94,7 @@ impl ExecContext {
     /// The codecs and constraints of `table`.
     #[inline]
     pub fn code(&self, table: &Arc<TableDescriptor>) -> SqlResult<Arc<TableCode>> {
-        self.host.shared().codes.get(table, &self.catalog)
+        self.own_codes.as_deref().unwrap_or(&self.host.shared().codes).get(table, &self.catalog)
     }
 
     /// Whether the statement may read or write this partition of `table`, which it names.
@@ -281,6 +283,11 @@ impl ExecContext {
         Self { catalog, host, ..self.shallow_clone() }
     }
 
+    /// A copy for EXPLAIN on a catalog with hypothetical indexes.
+    pub(crate) fn assuming(&self, catalog: Arc<Catalog>) -> Self {
+        Self { catalog, own_codes: Some(Arc::default()), ..self.shallow_clone() }
+    }
+
     fn shallow_clone(&self) -> Self {
         Self {
             host: self.host.clone(),
@@ -308,6 +315,7 @@ impl ExecContext {
             unseen: self.unseen.clone(),
             displaced: self.displaced.clone(),
             profile: self.profile.clone(),
+            own_codes: self.own_codes.clone(),
             unordered_scans: AtomicU32::new(0),
         }
     }

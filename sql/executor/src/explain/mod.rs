@@ -50,19 +50,35 @@ pub async fn execute(
     uses: &[RelationUse],
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Vec<String>> {
-    let planned = match &plan.plan.plan {
+    let planned = query_of(plan);
+    let report = match plan.options.analyze {
+        true => analyze(planned, plan.options, None, ctx).await?,
+        false => estimate(&plan.plan, planned, uses, plan.options, ctx).await?,
+    };
+    Ok(lines(&report, plan.options))
+}
+
+/// The same for a statement that is bound on `catalog`, which has hypothetical indexes. It runs nothing, whatever its options are.
+pub async fn assuming(
+    plan: &ExplainPlan,
+    uses: &[RelationUse],
+    catalog: Arc<Catalog>,
+    ctx: &ExecContext,
+) -> SqlResult<Vec<String>> {
+    let ctx = Arc::new(ctx.assuming(catalog));
+    Ok(lines(&estimate(&plan.plan, query_of(plan), uses, plan.options, &ctx).await?, plan.options))
+}
+
+/// The part of the explained statement that has a plan to show.
+fn query_of(plan: &ExplainPlan) -> &Planned {
+    match &plan.plan.plan {
         Plan::DeclareCursor(cursor) => &cursor.query,
         Plan::Ddl(ddl) => match &**ddl {
             DdlPlan::CreateTableAs { query, .. } => &**query,
             _ => &plan.plan,
         },
         _ => &plan.plan,
-    };
-    let report = match plan.options.analyze {
-        true => analyze(planned, plan.options, None, ctx).await?,
-        false => estimate(&plan.plan, planned, uses, plan.options, ctx).await?,
-    };
-    Ok(lines(&report, plan.options))
+    }
 }
 
 /// EXPLAIN ANALYZE of a CREATE TABLE AS. `table`: the new one, with the catalog that has it; `None` for WITH NO DATA.
@@ -108,6 +124,8 @@ async fn estimate(
     options: ExplainOptions,
     ctx: &Arc<ExecContext>,
 ) -> SqlResult<Report> {
+    let without_values = options.generic.then(|| Arc::new(ctx.with_params(Vec::new())));
+    let ctx = without_values.as_ref().unwrap_or(ctx);
     let asked = ctx.host.effective().consistency;
     let guarantee = planned_guarantee(statement, uses, asked, ctx).await?;
     let start = Instant::now();

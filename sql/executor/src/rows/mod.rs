@@ -58,7 +58,7 @@ pub use group_state::{CallShape, GroupState, shape_of};
 pub(crate) use keys::compare_keys;
 pub use keys::sort_key;
 pub(crate) use planning::{choose_access, plan_once};
-pub use planning::{plan, table_plan};
+pub use planning::{plan, planner_options, table_plan};
 pub use read::{Reader, Use};
 pub use streaming::counts;
 pub use to_lock::ToLock;

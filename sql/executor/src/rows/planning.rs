@@ -1,6 +1,6 @@
 //! The optimizer's view of a running statement: statistics, parameter values and settings.
 
-use crate::execution::ExecContext;
+use crate::execution::{ExecContext, Shared};
 use crate::vector_index;
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, Oid, TableDescriptor};
@@ -10,7 +10,7 @@ use plan::optimize::{
 };
 use plan::physical::{Division, Node, Op, Read};
 use plan::{Access, Field, Rel};
-use settings::ColumnCacheMode;
+use settings::{ColumnCacheMode, Effective};
 use sql_base::memory;
 use sql_error::SqlResult;
 use std::sync::Arc;
@@ -53,22 +53,28 @@ impl ExecContext {
     }
 }
 
+/// The options that follow from a session's settings and from the node's memory.
+pub fn planner_options(effective: &Effective, shared: &Shared) -> Options {
+    let mut options = effective.planner;
+    options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
+    if !matches!(effective.column_cache, ColumnCacheMode::Off) {
+        options.column_cache_bytes = shared.vectorized.column_cache_capacity();
+    }
+    options
+}
+
 fn in_environment<T>(
     ctx: &ExecContext,
     work: impl FnOnce(&dyn Optimizer, Environment<'_>) -> T,
 ) -> T {
     let _span = telemetry::trace::span("optimize");
-    let mut options = ctx.host.effective().planner;
+    let mut options = planner_options(&ctx.host.effective(), ctx.host.shared());
     if ctx.calls_routines {
         // Routines run one at a time, and no other task may read meanwhile.
         (options.executor, options.parallel_workers) = (Executor::Row, 0);
     }
     if !vector_index::is_searchable(ctx) {
         options.vector_indexes = VectorIndexes::Unusable;
-    }
-    options.transient_bytes = memory::budget() / TRANSIENT_SHARE;
-    if !matches!(ctx.host.effective().column_cache, ColumnCacheMode::Off) {
-        options.column_cache_bytes = ctx.vectorized().column_cache_capacity();
     }
     work(ctx.host.shared().optimizer, Environment { tables: ctx, eval: &ctx.eval(), options })
 }

@@ -114,6 +114,11 @@ pub trait Administration {
         Err(SqlError::not_supported("pinning a plan or blocking a statement in this place"))
     }
 
+    /// The rows of the function's result.
+    fn hypothetical_indexes(&self, _call: HypopgCall<'_>) -> Result<Vec<Vec<datum::Datum>>> {
+        Err(SqlError::not_supported("a function of hypopg in this place"))
+    }
+
     /// On all nodes.
     fn reset_statistics(&self, _reset: StatisticsReset) -> Result<()> {
         Err(SqlError::not_supported("resetting statistics"))
@@ -143,6 +148,22 @@ pub enum RuleCall<'a> {
     /// With the reason.
     Block(&'a str),
     Unblock,
+}
+
+/// A call of a function of the extension `hypopg`. The numbers are OIDs of indexes.
+#[derive(Clone, Copy, Debug)]
+pub enum HypopgCall<'a> {
+    /// With the text of CREATE INDEX statements.
+    Create(&'a str),
+    Drop(u32),
+    Reset,
+    List,
+    Size(u32),
+    Definition(u32),
+    Hide(u32),
+    Unhide(u32),
+    UnhideAll,
+    ListHidden,
 }
 
 /// A call of a function of logical replication, with its arguments.

@@ -5,6 +5,7 @@ pub(crate) mod cube;
 pub(crate) mod double_metaphone;
 pub(crate) mod fuzzy;
 pub(crate) mod hstore;
+pub(crate) mod hypopg;
 pub(crate) mod intarray;
 pub(crate) mod ltree;
 pub(crate) mod trigram;

@@ -17,7 +17,7 @@ use catalog::IndexDescriptor;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
 use plan::access::entries::has_long_list;
-use plan::optimize::Executor;
+use plan::optimize::{AccessRequest, Executor};
 use plan::physical::{Estimate, bounded};
 use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
 
@@ -185,6 +185,8 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
     let expressions_of =
         |index: &IndexDescriptor| estimator.env.tables.index_expressions(table, index.id);
     let columns = (!request.needs_rows).then_some(&scan.output[..]);
+    let asked = AccessRequest { table, conjuncts: &conjuncts, order: &order, columns };
+    estimator.env.tables.note_request(asked);
     let found = path::Request {
         table,
         conjuncts: &conjuncts,

@@ -133,6 +133,7 @@ pub enum DdlPlan {
     Collation(CollationChange),
     TextSearch(SearchChange),
     CreateExtension {
+        views: Vec<NewView>,
         extension: &'static Extension,
         schema: Oid,
     },

@@ -289,6 +289,8 @@ pub struct ExplainOptions {
     pub buffers: bool,
     pub settings: bool,
     pub wal: bool,
+    /// GENERIC_PLAN: the values of parameters are unknown.
+    pub generic: bool,
     pub format: ExplainFormat,
 }
 

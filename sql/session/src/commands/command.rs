@@ -194,6 +194,7 @@ fn discard(session: &mut Session, target: DiscardTarget) -> SqlResult<&'static s
             settings.reset("role", false, false)?;
             settings.reset_all(false);
             *session.core.sequences.lock() = Default::default();
+            *session.core.hypothetical.lock() = Default::default();
             "DISCARD ALL"
         }
         DiscardTarget::Plans => "DISCARD PLANS",
@@ -252,8 +253,12 @@ pub(crate) async fn explain_execute(
     let prepared = session.prepared.get(&plan.name)?;
     let params = arguments(session, plan, &prepared).await?;
     let options = explain.options;
+    // Tools for PostgreSQL 15 ask for a generic plan in this way.
+    let is_forced = session.core.settings.lock().show("plan_cache_mode")? == "force_generic_plan";
+    let is_generic =
+        options.generic || (is_forced && !options.analyze && params.iter().all(Datum::is_null));
     let text = format!(
-        "EXPLAIN (ANALYZE {}, VERBOSE {}, COSTS {}, TIMING {}, SUMMARY {}, FORMAT {:?}) {}",
+        "EXPLAIN (GENERIC_PLAN {is_generic}, ANALYZE {}, VERBOSE {}, COSTS {}, TIMING {}, SUMMARY {}, FORMAT {:?}) {}",
         options.analyze,
         options.verbose,
         options.costs.unwrap_or(true),
@@ -262,7 +267,7 @@ pub(crate) async fn explain_execute(
         options.format,
         executed_text(plan, &prepared)?,
     );
-    run_text(session, &text, &prepared, params).await
+    run_text(session, &text, &prepared, if is_generic { Vec::new() } else { params }).await
 }
 
 /// The statement that `plan` stands for, with parameters in place of its arguments.

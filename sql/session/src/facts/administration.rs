@@ -4,7 +4,7 @@ use super::{Facts, block_on, rule_functions};
 use crate::monitor::statements::StatementKey;
 use crate::server::peers::{Question, Signal};
 use expr::SessionFacts;
-use expr::session_facts::{Administration, RuleCall, StatisticsReset};
+use expr::session_facts::{Administration, HypopgCall, RuleCall, StatisticsReset};
 use sql_error::{SqlError, sqlstate};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -87,6 +87,10 @@ impl Administration for Facts {
 
     fn change_statement_rule(&self, query_id: i64, call: RuleCall<'_>) -> expr::Result<bool> {
         rule_functions::call(self, query_id, call)
+    }
+
+    fn hypothetical_indexes(&self, call: HypopgCall<'_>) -> expr::Result<Vec<Vec<datum::Datum>>> {
+        super::hypopg::call(self, call)
     }
 
     fn reset_statistics(&self, reset: StatisticsReset) -> expr::Result<()> {

@@ -35,7 +35,7 @@ impl Facts {
         let rows = match seen.get() {
             Some(rows) => rows,
             None => {
-                let rows = self.wait_for(self.counter_rows(view, table))?.into_iter();
+                let rows = self.wait_for(counter_rows(self, view, table))?.into_iter();
                 seen.get_or_init(|| {
                     rows.filter_map(|row| Some((row[key].as_i64()? as Oid, row))).collect()
                 })
@@ -43,26 +43,26 @@ impl Facts {
         };
         Ok(rows.get(&object).map(|row| row[column].clone()))
     }
+}
 
-    async fn counter_rows(
-        &self,
-        view: StatisticsView,
-        table: &VirtualTable,
-    ) -> SqlResult<Vec<Vec<Datum>>> {
-        let mut context = VirtualContext {
-            database: self.scope.database,
-            rights: self.scope.authority.rights.clone(),
-            usage: self.heard(self.server.usage_of_all().await),
-            ..VirtualContext::default()
-        };
-        match view {
-            StatisticsView::Tables => context.analyses = self.analyses(&context),
-            StatisticsView::Indexes => {}
-            StatisticsView::Databases => {
-                let locks = self.seen.locks.get(&self.server, &self.core).await?;
-                context.sessions = self.session_infos(locks);
-            }
+async fn counter_rows(
+    facts: &Facts,
+    view: StatisticsView,
+    table: &VirtualTable,
+) -> SqlResult<Vec<Vec<Datum>>> {
+    let mut context = VirtualContext {
+        database: facts.scope.database,
+        rights: facts.scope.authority.rights.clone(),
+        usage: facts.heard(facts.server.usage_of_all().await),
+        ..VirtualContext::default()
+    };
+    match view {
+        StatisticsView::Tables => context.analyses = facts.analyses(&context),
+        StatisticsView::Indexes => {}
+        StatisticsView::Databases => {
+            let locks = facts.seen.locks.get(&facts.server, &facts.core).await?;
+            context.sessions = facts.session_infos(locks);
         }
-        Ok(system_tables::rows(table, &self.scope.catalog, &context))
     }
+    Ok(system_tables::rows(table, &facts.scope.catalog, &context))
 }

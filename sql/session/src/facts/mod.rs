@@ -9,6 +9,7 @@ mod counters;
 mod definitions;
 mod edge_functions;
 mod host;
+mod hypopg;
 mod large_objects;
 mod privileges;
 mod replication_functions;

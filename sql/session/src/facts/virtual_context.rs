@@ -142,6 +142,10 @@ impl Facts {
             }
             _ => Vec::new(),
         };
+        let advice = match table.name {
+            "index_advice" => self.server.services.advice.get()?.advise(&self.server, ctx).await?,
+            _ => Vec::new(),
+        };
         let sequences = match table.name {
             "pg_sequences" => self.sequence_states(ctx).await?,
             _ => HashMap::new(),
@@ -219,6 +223,7 @@ impl Facts {
             range_checks,
             versions,
             edges,
+            advice,
             key_usage,
             usage,
             statements,

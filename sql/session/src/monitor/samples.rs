@@ -1,6 +1,7 @@
 //! For each heavy statement, the slowest execution that was traced lately, with what it takes to explain it.
 
 use super::statements::StatementKey;
+use catalog::Oid;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -69,6 +70,16 @@ impl Samples {
 
     pub fn get(&self, key: &StatementKey) -> Option<Sample> {
         self.0.lock().get(key).map(|kept| kept.sample.clone())
+    }
+
+    /// The examples of one database, each with the time that it took.
+    pub(crate) fn examples_in(&self, database: Oid) -> Vec<(StatementKey, Duration, Example)> {
+        let all = self.0.lock();
+        let own = all.iter().filter(|(key, _)| key.database == database);
+        own.filter_map(|(key, Kept { sample, .. })| {
+            Some((*key, sample.trace.duration(), sample.example.clone()?))
+        })
+        .collect()
     }
 
     pub fn reset(&self, pattern: &StatementKey) {

@@ -122,6 +122,11 @@ impl Statements {
         }
     }
 
+    /// The node's start or the last full reset, in microseconds since 1970.
+    pub(crate) fn since(&self) -> i64 {
+        self.reset_at.load(Relaxed)
+    }
+
     pub fn report(&self) -> StatementsReport {
         let mut entries = Vec::new();
         for shard in &self.shards {

@@ -45,6 +45,7 @@
 //! timeline.rs           converts between times and timestamps
 //! tokens.rs             checks causal tokens
 //! vector_upkeep.rs      drains the queues of vector indexes
+//! workload.rs           what the index advisor asks of each node
 //! statistics/           stores, loads and refreshes table statistics
 //! ```
 
@@ -95,6 +96,7 @@ mod throttle;
 mod timeline;
 pub(crate) mod tokens;
 mod vector_upkeep;
+pub mod workload;
 
 use crate::monitor::metrics::Metrics;
 use crate::monitor::{Monitor, TraceSink};

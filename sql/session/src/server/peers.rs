@@ -8,6 +8,7 @@
 //! pg_relation_size            FileBytes ─▶ all, at once   how much of a span their replicas hold
 //! pg_stat_*                   Usage, Statements, and their resets ─▶ all, at once
 //! the dashboard               Sample, Provisional, StoredBytes ─▶ all, at once
+//! shanghai.index_advice       Workload ─▶ all, at once
 //! a job's pacer               StatementCount ─▶ all, at once
 //! a new slot                  OpenInDatabase ─▶ all, at once
 //! a schema change             RoomForCopies, and for its progress Changes ─▶ all, at once
@@ -124,6 +125,8 @@ pub enum Question {
     Plans(plan_history::Selection),
     /// The record of the cluster's settings, with their rules, as the sender has committed it. Answered by true. Needs cluster version 9.
     Settings(Vec<u8>),
+    /// Of this database. Answered by a [`WorkloadReport`](super::workload::WorkloadReport). Needs cluster version 9.
+    Workload(Oid),
 }
 
 /// The nodes that did not answer, and why.
@@ -320,6 +323,7 @@ impl Server {
                 self.settings.learn(&record).map_err(|error| error.to_string())?;
                 encode(&true)
             }
+            Question::Workload(database) => encode(&super::workload::report(self, database)),
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),

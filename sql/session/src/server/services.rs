@@ -13,6 +13,7 @@ use executor::execution::ExecContext;
 use expr::session_facts::StandbyCall;
 use futures::future::BoxFuture;
 use plan::{DdlPlan, Tag};
+use schema_changes::hypothetical::Hypothetical;
 use schema_changes::restore::Selection;
 use settings::Actor;
 use sql_base::Row;
@@ -20,10 +21,11 @@ use sql_error::{SqlError, SqlResult};
 use std::any::Any;
 use std::sync::Arc;
 use syntax::options::SubscriptionAction;
-use system_tables::ConflictInfo;
+use system_tables::{AdviceInfo, ConflictInfo};
 
 #[derive(Default)]
 pub struct Services {
+    pub advice: Registered<dyn AdviceService>,
     pub backups: Registered<dyn BackupService>,
     pub feeds: Registered<dyn FeedService>,
     pub subscriptions: Registered<dyn SubscriptionService>,
@@ -53,6 +55,16 @@ impl<S: ?Sized> Default for Registered<S> {
     fn default() -> Self {
         Self(None)
     }
+}
+
+/// The index advisor.
+#[async_trait]
+pub trait AdviceService: Send + Sync {
+    /// The advice for the database of the statement `ctx`, as far as its role may see it.
+    async fn advise(&self, server: &Server, ctx: &ExecContext) -> SqlResult<Vec<AdviceInfo>>;
+
+    /// The estimated size. The caller has checked that its role may read the whole table.
+    fn index_bytes(&self, server: &Server, catalog: &Catalog, index: &Hypothetical) -> u64;
 }
 
 /// BACKUP, RESTORE and SHOW BACKUPS. The session has checked that its role may run them.

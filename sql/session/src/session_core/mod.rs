@@ -1,6 +1,7 @@
 //! The part of a session that others see: functions that ask for settings, cancel requests,
 //! pg_stat_activity.
 
+pub(crate) mod hypothetical;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod proxied;
@@ -89,6 +90,7 @@ pub struct SessionCore {
     pub(crate) statement_writes: AtomicBool,
     /// What `setseed` has begun.
     pub(crate) random_state: Mutex<Option<u64>>,
+    pub(crate) hypothetical: Mutex<hypothetical::HypotheticalIndexes>,
     /// What `set_config` has left for the session to do.
     pub(crate) setting_requests: Mutex<Vec<Request>>,
     pub(crate) advisory: Advisory,
@@ -213,6 +215,7 @@ impl SessionCore {
             knows_epoch: AtomicBool::new(false),
             statement_writes: AtomicBool::new(false),
             random_state: Mutex::default(),
+            hypothetical: Mutex::default(),
             setting_requests: Mutex::default(),
             advisory: Advisory::default(),
             pending: Mutex::default(),

@@ -252,6 +252,7 @@ impl Session {
             || !self.core.advisory.session_locks().is_empty()
             || self.portals.cursors.values().any(|cursor| cursor.hold)
             || !self.core.temporary_slots.lock().is_empty()
+            || !self.core.hypothetical.lock().is_empty()
         {
             return Mobility::Pinned;
         }

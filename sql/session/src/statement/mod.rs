@@ -14,6 +14,7 @@
 //! ```text
 //! admit.rs            waits for admission while the node is overloaded
 //! copying.rs          COPY's calls from the wire
+//! hypothetical.rs     EXPLAIN with hypothetical indexes
 //! measure.rs          metrics, statistics and traces of statements
 //! pipeline.rs         the transaction of a pipeline of the extended protocol
 //! plan_record.rs      a statement's pin, and the history of its plans
@@ -26,6 +27,7 @@
 
 mod admit;
 mod copying;
+mod hypothetical;
 pub(crate) mod measure;
 pub(crate) mod pipeline;
 mod plan_record;
@@ -290,6 +292,8 @@ impl Session {
             }
         } else if explain::explained(&plan.planned.plan).is_some() {
             out_of_line(|| explain::explain_change(self, &plan, &ctx, prepared)).await
+        } else if hypothetical::applies(self, &plan.planned.plan) {
+            out_of_line(|| hypothetical::explain(self, &plan.planned, &ctx, prepared)).await
         } else if let Plan::Call(_) | Plan::Do(_) = &plan.planned.plan {
             out_of_line(|| routines::run_procedural(self, &plan.planned, columns, &ctx)).await
         } else if plan.calls_routines && !self.routines.is_nested() {

@@ -552,6 +552,7 @@ fn exec_context(
         listed_catalog: reads_system.then(|| snapshot_schema::listed_catalog(session)).flatten(),
         unseen: None,
         profile: None,
+        own_codes: None,
         unordered_scans: 0.into(),
         displaced: session.txn.displaced.clone(),
     }))

@@ -53,6 +53,7 @@ pub(super) fn stand_in(
         runs_at_once: false,
     };
     let context = ExecContext {
+        own_codes: None,
         unordered_scans: 0.into(),
         host: Arc::new(facts),
         database: start.database,
