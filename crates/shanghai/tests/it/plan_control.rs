@@ -182,7 +182,7 @@ fn a_blocked_statement_fails_on_every_path_and_in_a_restored_cluster() {
         // Later executions take the plan of a template, and the short paths.
         (0..4).for_each(|_| drop(client.run(sql)));
         client.run(&format!("BEGIN; {sql}"));
-        let id = operator.id_of(&sql[..12]);
+        let id = operator.id_of(&sql[..12].replace('1', "$1"));
         let running = format!("SELECT count(*) FROM pg_stat_activity WHERE query_id = '{id}'");
         assert_eq!(operator.run(&running), "1", "{sql}");
         operator.run(&format!("SELECT shanghai.block_statement('{id}', 'incident')"));
