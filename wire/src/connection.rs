@@ -142,6 +142,7 @@ impl Connection {
                 // Or each renewal would restart the idle timeouts.
                 idle_since.get_or_insert_with(tokio::time::Instant::now);
             }
+            sql::await_client();
             let mut frame = match self.channel.take_frame()? {
                 Some(frame) => frame,
                 None => tokio::select! {
@@ -175,16 +176,17 @@ impl Connection {
                 sql::release_worker();
             }
             let encoding = self.follow_encoding();
-            let begins_transaction = may_speak && matches!(frame.tag, b'Q' | b'P' | b'B' | b'E');
+            let has_statement = matches!(frame.tag, b'Q' | b'P' | b'B' | b'E');
             let handled = if let Some(refusal) = frame.refusal
                 && !self.extended.skipping
                 && frame.tag != b'd'
             {
                 self.session.fail();
                 out_of_line(|| self.undecodable(frame.tag, SqlError::from(refusal).into())).await
-            } else if begins_transaction
-                && self.session.needs_admission()
-                && let Err(error) = out_of_line(|| self.session.await_admission()).await
+            } else if has_statement
+                && !self.extended.skipping
+                && self.session.needs_admission(may_speak)
+                && let Err(error) = out_of_line(|| self.session.await_admission(may_speak)).await
             {
                 match is_fatal(&error) {
                     true => Err(error.into()),

@@ -42,6 +42,7 @@ pub(crate) fn shanghai_rows_of(name: &str) -> Option<Rows> {
         "events" => events,
         "jobs" => operations::jobs,
         "recoverable" => operations::recoverable,
+        "resource_use" => operations::resource_use,
         "sequence_reserves" => operations::sequence_reserves,
         "check_ranges" => operations::check_ranges,
         "encryption_keys" => operations::encryption_keys,

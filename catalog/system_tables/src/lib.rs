@@ -92,7 +92,7 @@ pub use context::activity::{
 pub use context::advice::{AdviceInfo, AdviceKind};
 pub use context::operations::{
     EdgeInfo, EdgeState, JobInfo, KeyUsage, RangeCheckInfo, RecoverableInfo, ReserveInfo,
-    VersionInfo,
+    ResourceUseInfo, VersionInfo,
 };
 pub use context::plans::{PinAttempt, PlanInfo, RuleAction, StatementPlans, StatementRule};
 pub use context::sought::Sought;

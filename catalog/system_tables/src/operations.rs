@@ -1,5 +1,5 @@
 //! `shanghai.jobs`, `shanghai.recoverable`, `shanghai.sequence_reserves`, `shanghai.versions`,
-//! `shanghai.edges`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
+//! `shanghai.edges`, `shanghai.resource_use`, `shanghai.encryption_keys` and `shanghai.check_ranges()`.
 
 use crate::VirtualContext;
 use crate::row::{Row, time};
@@ -107,6 +107,31 @@ pub(crate) fn edges(
             .put("release", &edge.release)
             .put("needs_upgrade", edge.needs_upgrade)
             .put("is_disk_full", edge.is_disk_full)
+            .done()
+    });
+    rows.collect()
+}
+
+pub(crate) fn resource_use(
+    table: &VirtualTable,
+    _: &Catalog,
+    context: &VirtualContext,
+) -> Vec<Vec<Datum>> {
+    let rows = context.resource_use.iter().map(|group| {
+        Row::new(table)
+            .put("kind", group.kind)
+            .put("name", &group.name)
+            .put("cpu_seconds", group.cpu_seconds)
+            .put("held_back_seconds", group.held_back_seconds)
+            .put("sessions_held_back", group.sessions_held_back)
+            .put("memory_bytes", group.memory_bytes)
+            .put("spill_bytes", group.spill_bytes)
+            .put("disk_bytes", group.disk_bytes)
+            .put("refusals", group.refusals)
+            .put("cpu_weight", group.cpu_weight)
+            .put("query_memory_share", group.query_memory_share)
+            .put("spill_share", group.spill_share)
+            .put("disk_limit", group.disk_limit)
             .done()
     });
     rows.collect()

@@ -50,6 +50,7 @@ pub(crate) fn collect(node: Option<&Node>) -> Vec<MetricFamily> {
         let samples = samples(node);
         families.extend(samples.chunk_by(|a, b| a.name == b.name).map(family));
         families.extend(node.server.metrics().collect());
+        families.extend(node.server.resource_metrics());
         families.extend(node.store.metrics());
         families.extend(node.evaluator.metrics());
         families.extend(node.transport.metrics());

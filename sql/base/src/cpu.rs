@@ -12,20 +12,27 @@
 //! While the node is overloaded, a supervised task also takes a turn from [`admission`] for each slice that it uses. Threads that
 //! compute on their own sleep at checkpoints if there are too many of them.
 //!
+//! A supervised task is charged to a session, and obeys the weights of its role and its database (`resources/task.rs`).
+//!
 //! The start of each transaction counts as short work, to which parallel scans give way.
 //!
 //! Short statements pay two readings of the clock per poll. Checkpoints come with every check for cancellation (see
 //! `expr::work`); code that is about to run long without any calls [`release_worker`] first.
 
+use crate::resources::task::{self, Charged};
+use crate::resources::{Consumer, current_consumer};
 use admission::Meter;
-use core_domain::blocking::suspendable;
+use core_domain::blocking::{self, suspendable};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::ready;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Handle, RuntimeFlavor};
+
+pub use task::{Passing, await_client, needs_turn, turn};
 
 /// How long one poll may keep its worker.
 const SLICE: Duration = Duration::from_millis(5);
@@ -70,28 +77,36 @@ impl Drop for Polling {
     }
 }
 
-/// Runs a future that executes SQL, so that its long computations leave the runtime's workers to other tasks.
-pub async fn supervised<F: Future>(future: F) -> F::Output {
+/// Runs a future that executes SQL, so that its long computations leave the runtime's workers to other tasks. It is charged to the
+/// session of the calling task, wherever it runs.
+pub fn supervised<F: Future>(future: F) -> impl Future<Output = F::Output> {
+    supervised_for(current_consumer(), future)
+}
+
+/// The same for the task of `consumer`.
+pub async fn supervised_for<F: Future>(consumer: Option<Arc<Consumer>>, future: F) -> F::Output {
     let mut future = pin!(future);
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
-        return suspendable(future).await;
+        return task::charged_to(consumer, suspendable(future)).await;
     }
     static TASKS: AtomicU64 = AtomicU64::new(1);
     let (controller, task) = (admission::controller(), TASKS.fetch_add(1, Ordering::Relaxed));
     let has_other_workers = Handle::current().metrics().num_workers() > 1;
     let (mut meter, mut short_work_left) = (Meter::new(controller), Duration::ZERO);
+    let mut charged = Charged::new(consumer);
     poll_fn(|context| {
         let since = Instant::now();
+        ready!(charged.poll_ready(since, context));
         ready!(meter.poll_ready(since, context));
         let _polling = Polling(RUNNING.replace(Running::OnWorker { since }));
         let _presence = controller.enter(task, since, has_other_workers);
         metering::begin_task();
         SHORT_WORK_LEFT.set(short_work_left);
-        let polled = future.as_mut().poll(context);
+        let (polled, ended) = charged.run(since, || future.as_mut().poll(context));
         meter.charge(since);
         short_work_left = SHORT_WORK_LEFT.take();
         if !short_work_left.is_zero() {
-            let used = since.elapsed().min(short_work_left);
+            let used = (ended.unwrap_or_else(Instant::now) - since).min(short_work_left);
             short_work_left -= used;
             controller.count_short_work(used);
         }
@@ -123,8 +138,16 @@ pub fn poll_began() -> Instant {
 
 /// Releases the worker if the running poll has used up its slice by `now`. A thread that must sleep wakes once it `is_interrupted`.
 pub fn checkpoint(now: Instant, is_interrupted: impl Fn() -> bool) {
+    let has_turn = task::checkpoint(now, &is_interrupted);
     match RUNNING.get() {
         Running::OnWorker { since } if now >= since + SLICE => hand_off(),
+        // Turns already limit how many threads compute.
+        Running::Released { at, .. } if has_turn => {
+            RUNNING.set(Running::Released { at, charged: now });
+            if now >= at + REPEAT_AFTER {
+                hand_off();
+            }
+        }
         Running::Released { at, charged } if now >= charged + SLICE => {
             let (controller, used) = (admission::controller(), now - charged);
             let pause = controller.charge_thread(used, now);
@@ -157,9 +180,23 @@ fn sleep_until(end: Instant, is_interrupted: impl Fn() -> bool) -> bool {
     false
 }
 
-/// This thread has waited until now, as in `pg_sleep`. That time was no computation, and is not charged.
-#[inline]
-pub fn end_wait() {
+/// Runs a future to its end on this thread, for code that cannot await. Its waits, as in `pg_sleep`, are not charged.
+pub fn block_on<F: Future>(future: F) -> F::Output {
+    let mut future = pin!(future);
+    let output = blocking::block_on(poll_fn(|context| {
+        task::resume();
+        let polled = future.as_mut().poll(context);
+        if polled.is_pending() {
+            task::pause();
+        }
+        polled
+    }));
+    end_wait();
+    output
+}
+
+/// This thread has waited until now. That time was no computation.
+fn end_wait() {
     if let Running::Released { at, .. } = RUNNING.get() {
         RUNNING.set(Running::Released { at, charged: Instant::now() });
     }

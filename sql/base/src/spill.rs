@@ -3,6 +3,8 @@
 //! With encryption, each file has a random key that exists only in memory.
 
 use crate::memory::size_text;
+use crate::resources::task::with_account;
+use crate::resources::{Account, OverShare, Space};
 use encryption::Keystream;
 use parking_lot::Mutex;
 use sql_error::{SqlError, sqlstate};
@@ -56,7 +58,10 @@ pub fn spill_to(space: &SpillSpace) {
 
 /// Whether a statement that could do without may spill `bytes` more. It leaves half of the limit to those that cannot.
 pub fn may_spill_by_choice(bytes: u64) -> bool {
-    DISK.used_bytes.load(Ordering::Relaxed) + bytes <= DISK.bytes_max / 2
+    let half = DISK.bytes_max / 2;
+    let room = with_account(|account| account.room(Space::Spill, half as usize)).flatten();
+    DISK.used_bytes.load(Ordering::Relaxed) + bytes <= half
+        && room.is_none_or(|room| bytes <= room as u64)
         && has_room(FilePurpose::OptionalSpill, bytes)
 }
 
@@ -99,6 +104,8 @@ pub struct SeekableSpill {
     file: NamedTempFile,
     bytes: AtomicU64,
     keystream: Option<Keystream>,
+    /// That of the statement that has created it.
+    account: Option<Arc<Account>>,
 }
 
 /// Why a spill file could not be created.
@@ -120,6 +127,7 @@ impl SeekableSpill {
             file: DISK.create_file().map_err(CreateError::Io)?,
             bytes: AtomicU64::new(0),
             keystream: is_encrypted.then(Keystream::ephemeral),
+            account: with_account(Arc::clone),
         })
     }
 
@@ -148,10 +156,18 @@ impl SeekableSpill {
 
     fn append(&self, stored: &[u8]) -> io::Result<usize> {
         let bytes = stored.len() as u64;
-        DISK.reserve(bytes)?;
+        if let Some(account) = &self.account {
+            let charged = account.try_grow(Space::Spill, stored.len(), DISK.bytes_max as usize);
+            charged.map_err(over_share)?;
+        }
+        DISK.reserve(bytes).inspect_err(|_| self.refund(bytes))?;
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.file.as_file().write_all(stored).map_err(write_failed)?;
         Ok(stored.len())
+    }
+
+    fn refund(&self, bytes: u64) {
+        self.account.iter().for_each(|account| account.shrink(Space::Spill, bytes as usize));
     }
 }
 
@@ -172,6 +188,7 @@ impl Write for &SeekableSpill {
 impl Drop for SeekableSpill {
     fn drop(&mut self) {
         DISK.used_bytes.fetch_sub(self.size(), Ordering::Relaxed);
+        self.refund(self.size());
     }
 }
 
@@ -182,6 +199,13 @@ impl From<CreateError> for io::Error {
             CreateError::Io(error) => write_failed(error),
         }
     }
+}
+
+fn over_share(OverShare { limit, percent, used }: OverShare) -> io::Error {
+    let [used, all] = [used, DISK.bytes_max as usize].map(size_text);
+    io::Error::other(format!(
+        "{used} of the {limit} are in use on this node. That share is {percent}% of the space for temporary files ({all})."
+    ))
 }
 
 fn write_failed(error: io::Error) -> io::Error {

@@ -701,10 +701,34 @@ fn alter_settings(
     if placement::is_placement(&name.to_ascii_lowercase()) {
         return alter_placement(role, database, &name.to_ascii_lowercase(), value, change);
     }
-    let value = stored_value(name, value, ctx)?;
+    let value = match settings::registry::limit_position(name) {
+        Some(setting) => limit_value(setting, (database, role), value, ctx)?,
+        None => stored_value(name, value, ctx)?,
+    };
     let name = settings::Settings::canonical_name(name);
     namespace::set_setting(change, database, role, &name, value);
     Ok(())
+}
+
+/// The checked value of a resource limit. `None` for DEFAULT.
+fn limit_value(
+    setting: usize,
+    (database, role): (u32, u32),
+    value: &SettingValue,
+    ctx: &ExecContext,
+) -> SqlResult<Option<String>> {
+    let SettingValue::Values(values) = value else { return Ok(None) };
+    let name = settings::registry::SPECS[setting].name;
+    if database != 0 && role != 0 {
+        return Err(SqlError::unsupported(format!("{name} for a role in one database"))
+            .with_hint("Limit the role, the database, or both."));
+    }
+    let feature = core_domain::Feature::ResourceLimits;
+    if !ctx.host.has_feature(feature) {
+        let message = format!("{feature} need cluster version {}", core_domain::record::FORMAT);
+        return Err(SqlError::new("55000", message));
+    }
+    settings::system::normalise(setting, &values.join(", ")).map(Some)
 }
 
 fn alter_placement(

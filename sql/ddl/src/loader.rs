@@ -71,6 +71,7 @@ impl<'a> Loader<'a> {
 
 /// Writes what must be new. A duplicate may be found late, at the latest by a call without rows.
 pub(super) async fn insert(code: &TableCode, new: PackedRows, ctx: &ExecContext) -> SqlResult<()> {
+    ctx.add_data(&code.table, new.bytes())?;
     if let Some(key) = ctx.txn.insert(new, ctx.wait()).await? {
         return Err(violation::duplicate_in_new(code, &key, &ctx.types)?);
     }

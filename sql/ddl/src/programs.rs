@@ -121,6 +121,9 @@ fn set(
 ) -> SqlResult<()> {
     ctx.host.authorize_stored_setting(name)?;
     let name = Settings::canonical_name(name);
+    if settings::registry::limit_position(&name).is_some() {
+        return Err(settings::registry::not_changeable(&name));
+    }
     match (routine.settings.iter_mut().find(|(own, _)| *own == name), value) {
         (Some((_, old)), Some(value)) => *old = value,
         (None, Some(value)) => routine.settings.push((name, value)),

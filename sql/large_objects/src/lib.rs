@@ -24,6 +24,8 @@ use core_domain::{
     Key, KvReads, KvStore, KvTransaction, LockMode, LockedValue, ReadAt, ScanOptions, Span,
     StatementMode, Timestamp, Value, WaitPolicy,
 };
+use sql_base::disk_space::DiskGate;
+use sql_base::resources::GroupId;
 use sql_error::{SqlError, SqlResult, sqlstate};
 
 /// The large objects of one database, as one role uses them in one transaction.
@@ -38,11 +40,17 @@ pub struct LargeObjects<'a> {
     pub catalog: &'a Catalog,
     pub database: &'a DatabaseDescriptor,
     pub wait: WaitPolicy,
+    pub disk: DiskGate<'a>,
 }
 
 impl LargeObjects<'_> {
     fn storage(&self) -> Storage {
         Storage::of(self.database)
+    }
+
+    /// Large objects count toward the `disk_limit` of their database.
+    fn add_data(&self, bytes: usize) -> SqlResult<()> {
+        self.disk.add(&[GroupId::Database(self.database.oid)], bytes)
     }
 
     /// The statement's snapshot, or a later one if the transaction has locked something newer.
@@ -129,6 +137,7 @@ impl LargeObjects<'_> {
         let acl =
             schema_changes::grant::acl_of_new_large_object(self.catalog, self.database.oid, owner);
         let object = Metadata { owner, acl, bytes: 0 };
+        self.add_data(object.encode().len())?;
         self.keep_roles(object.roles()).await?;
         self.store(oid, &object).await?;
         Ok(oid)

@@ -66,6 +66,7 @@ impl LargeObjects<'_> {
                     || position + part.len() as u64 >= object.bytes);
             let mut page =
                 if is_covered { Vec::new() } else { self.page(oid, &object, number).await? };
+            self.add_data(part.len() + from.saturating_sub(page.len()))?;
             page.resize(page.len().max(from + part.len()), 0);
             page[from..from + part.len()].copy_from_slice(part);
             self.txn.put(self.storage().page_key(oid, number), page.into())?;

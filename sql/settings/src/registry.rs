@@ -10,7 +10,9 @@ mod spec;
 
 use compatibility::{FOR_SUPERUSERS, OF_SESSIONS, OF_THE_SERVER, amount};
 pub use spec::{Domain, Scope, Spec, Unit};
-use spec::{NO_EFFECT, fixed, ignored, joined, node, reported, shown, unchangeable, unused, user};
+use spec::{
+    NO_EFFECT, fixed, ignored, joined, limit, node, reported, shown, unchangeable, unused, user,
+};
 use sql_error::{SqlError, absent};
 
 const ONE_LOCALE: &str = "messages and formats are those of the C locale";
@@ -23,6 +25,7 @@ const SECONDS: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::
 const COUNT: Domain = Domain::Int { min: 0, max: i32::MAX as i64, unit: Unit::None };
 const LISTS: Domain = Domain::Int { min: 1, max: 32_768, unit: Unit::None };
 const UNTIL_LIMIT: &str = "a search of a vector index goes on until its LIMIT is met";
+const PERCENT: Domain = Domain::Int { min: 1, max: 100, unit: Unit::None };
 const FRACTION: Domain = Domain::Real { min: 0.0, max: 1.0 };
 const COST: Domain = Domain::Real { min: 0.0, max: 1.797e308 };
 const MEMORY: Domain = Domain::Int { min: 64, max: i32::MAX as i64, unit: Unit::Kilobytes };
@@ -38,22 +41,28 @@ pub(crate) const VERSION_SETTING: &str = "postgresql_version";
 pub(crate) const SERVER_VERSION: &str = "15.8 (Shanghai 0.4.0)";
 pub(crate) const SERVER_VERSION_NUM: &str = "150008";
 
-/// Whether only superusers may change it for a session, because it decides what is logged, traced, checked or queued.
+/// Whether only superusers may change it for a session, because it decides what is logged, traced, checked, queued or limited.
 pub fn is_for_superusers(setting: usize) -> bool {
     let name = SPECS[setting].name;
-    SPECS[setting].scope == Scope::Session
-        && (name.starts_with("log_") && name != "log_parameter_max_length_on_error"
-            || FOR_SUPERUSERS.contains(&name)
-            || matches!(
-                name,
-                "admission_control"
-                    | "deadlock_timeout"
-                    | "event_triggers"
-                    | "session_replication_role"
-                    | "plpgsql.variable_conflict"
-                    | "trace_sample_rate"
-                    | "trace_interval"
-            ))
+    SPECS[setting].scope == Scope::Limit
+        || SPECS[setting].scope == Scope::Session
+            && (name.starts_with("log_") && name != "log_parameter_max_length_on_error"
+                || FOR_SUPERUSERS.contains(&name)
+                || matches!(
+                    name,
+                    "admission_control"
+                        | "deadlock_timeout"
+                        | "event_triggers"
+                        | "session_replication_role"
+                        | "plpgsql.variable_conflict"
+                        | "trace_sample_rate"
+                        | "trace_interval"
+                ))
+}
+
+/// The position of a setting that limits a role or a database.
+pub fn limit_position(name: &str) -> Option<usize> {
+    position(name).filter(|at| SPECS[*at].scope == Scope::Limit)
 }
 
 /// Positions of the settings that the session reads on its own way, in `SPECS`.
@@ -877,6 +886,30 @@ const OWN: &[Spec] = &[
         Domain::Bool,
         "Makes the session's new transactions wait for their turn while the node is overloaded.",
     ),
+    limit(
+        "cpu_weight",
+        "100",
+        Domain::Int { min: 1, max: 10_000, unit: Unit::None },
+        "Sets a role's or database's weight in the division of processor time on a busy node.",
+    ),
+    limit(
+        "query_memory_share",
+        "100",
+        PERCENT,
+        "Sets the percentage of query_memory that a role's or database's statements may hold on each node.",
+    ),
+    limit(
+        "spill_share",
+        "100",
+        PERCENT,
+        "Sets the percentage of a node's space for temporary files that a role's or database's statements may use.",
+    ),
+    limit(
+        "disk_limit",
+        "-1",
+        Domain::Int { min: -1, max: 1 << 45, unit: Unit::Kilobytes },
+        "Limits the size of a database, or of the tables that a role owns. -1 means no limit.",
+    ),
     node(
         "write_throttle_threshold",
         "0.75",
@@ -1032,10 +1065,13 @@ pub fn unrecognized(name: &str) -> SqlError {
     })
 }
 
-pub(crate) fn not_changeable(name: &str) -> SqlError {
+pub fn not_changeable(name: &str) -> SqlError {
     let error = SqlError::new("55P02", format!("parameter \"{name}\" cannot be changed"));
     match position(name).map(|at| SPECS[at].scope) {
         Some(Scope::Node) => error.with_hint("It holds for whole nodes: use ALTER SYSTEM SET."),
+        Some(Scope::Limit) => error.with_hint(
+            "It holds for all sessions of a role or a database: use ALTER ROLE ... SET or ALTER DATABASE ... SET.",
+        ),
         _ if name == VERSION_SETTING => error.with_hint(
             "A session keeps its version. Set it for the cluster, a database, a role or a connection.",
         ),

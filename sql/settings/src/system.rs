@@ -242,7 +242,7 @@ pub fn changeable(name: &str) -> SqlResult<usize> {
             | at::TRANSACTION_READ_ONLY
             | at::TRANSACTION_DEFERRABLE
     );
-    match is_of_one_session || SPECS[setting].scope == Scope::Internal {
+    match is_of_one_session || matches!(SPECS[setting].scope, Scope::Internal | Scope::Limit) {
         true => Err(not_changeable(SPECS[setting].name)),
         false => Ok(setting),
     }

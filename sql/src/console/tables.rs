@@ -6,7 +6,6 @@ use catalog::{Oid, TableDescriptor};
 use core_domain::Span;
 use serde::{Deserialize, Serialize};
 use session::Server;
-use session::server::peers::Question;
 use sql_error::SqlResult;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -82,8 +81,9 @@ pub async fn tables(
     });
     named.sort_by(|a, b| a.0.cmp(&b.0));
     let spans = named.iter().flat_map(|(_, table)| spans_of(table)).collect();
-    let ((usage, uncounted), (sizes, mut unheard)) =
-        tokio::join!(server.usage_of_all(), sizes_of_all(server, spans));
+    let ((usage, uncounted), (sizes, unmeasured)) =
+        tokio::join!(server.usage_of_all(), server.stored_bytes_of_all(spans));
+    let mut unheard = unmeasured.nodes();
     unheard.extend(uncounted.nodes());
     unheard.sort_unstable();
     unheard.dedup();
@@ -140,20 +140,6 @@ fn table_row(
         rows_written: own.inserted + own.updated + own.deleted,
         indexes: indexes.collect(),
     }
-}
-
-/// By the largest replica of each range. Also returns the nodes that did not answer.
-async fn sizes_of_all(server: &Server, spans: Vec<(Oid, Span)>) -> (HashMap<Oid, u64>, Vec<u64>) {
-    let own = server.config.cluster_view.stored_bytes(&spans);
-    let (answers, unheard) =
-        server.ask_all::<Vec<(Oid, u64, u64)>>(&Question::StoredBytes(spans)).await;
-    let mut largest: HashMap<(Oid, u64), u64> = HashMap::new();
-    for (oid, range, bytes) in answers.into_iter().flatten().chain(own) {
-        largest.entry((oid, range)).and_modify(|known| *known = bytes.max(*known)).or_insert(bytes);
-    }
-    let mut sizes = HashMap::new();
-    largest.into_iter().for_each(|((oid, _), bytes)| *sizes.entry(oid).or_default() += bytes);
-    (sizes, unheard.nodes())
 }
 
 fn spans_of(table: &TableDescriptor) -> impl Iterator<Item = (Oid, Span)> {

@@ -11,8 +11,13 @@ to change a setting. The defaults of `cache_memory`, `column_memory`, `query_mem
 the node's [memory and file descriptors](limits.md).
 ";
 
-const GROUPS: [(&str, &str, &str); 4] = [
+const GROUPS: [(&str, &str, &str); 5] = [
     ("node", "Node settings", "ALTER SYSTEM or a flag changes these. They hold for a whole node."),
+    (
+        "limit",
+        "Resource limits",
+        "A superuser sets these with ALTER ROLE or ALTER DATABASE. See [Resource limits](../guides/resource-limits.md).",
+    ),
     (
         "session",
         "Session settings",

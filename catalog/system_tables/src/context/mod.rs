@@ -64,6 +64,7 @@ pub struct VirtualContext {
     pub edges: Vec<operations::EdgeInfo>,
     /// It has only what the role may see.
     pub advice: Vec<advice::AdviceInfo>,
+    pub resource_use: Vec<operations::ResourceUseInfo>,
     pub sequence_reserves: Vec<operations::ReserveInfo>,
     pub slots: Vec<SlotInfo>,
     /// Their connection strings have only what the role may see.

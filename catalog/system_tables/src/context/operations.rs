@@ -128,6 +128,26 @@ impl RangeCheckInfo {
     }
 }
 
+/// A row of `shanghai.resource_use`. A limit that is not set is `None`.
+#[derive(Clone, Debug, Serialize)]
+pub struct ResourceUseInfo {
+    pub kind: &'static str,
+    pub name: String,
+    pub cpu_seconds: f64,
+    pub held_back_seconds: f64,
+    pub sessions_held_back: u64,
+    pub memory_bytes: u64,
+    pub spill_bytes: u64,
+    /// `None` on an edge node.
+    pub disk_bytes: Option<u64>,
+    pub refusals: u64,
+    pub cpu_weight: Option<u64>,
+    pub query_memory_share: Option<u64>,
+    pub spill_share: Option<u64>,
+    /// In bytes.
+    pub disk_limit: Option<u64>,
+}
+
 /// A row of `shanghai.sequence_reserves`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReserveInfo {

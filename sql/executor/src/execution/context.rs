@@ -362,6 +362,15 @@ impl ExecContext {
         self.host.uncommitted().lock().count(code.table.id, changes);
     }
 
+    /// Call it before `bytes` of keys and values are written to `table` or its indexes.
+    ///
+    /// # Errors
+    /// 53100 if its owner or its database has reached its `disk_limit`.
+    #[inline]
+    pub fn add_data(&self, table: &catalog::TableDescriptor, bytes: usize) -> SqlResult<()> {
+        super::disk_gate(&*self.host).add(&super::groups_of(table), bytes)
+    }
+
     #[inline]
     pub fn notice(&self, notice: Notice) {
         self.host.notice(notice);

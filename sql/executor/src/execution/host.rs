@@ -18,7 +18,9 @@ use parking_lot::Mutex;
 use plan::optimize::Optimizer;
 use settings::{Delegate, Effective, Restriction, Settings};
 use sql_base::Row;
+use sql_base::disk_space::DiskGate;
 use sql_base::limits::{Deadline, Limits};
+use sql_base::resources::{GroupId, Resources};
 use sql_error::{Notice, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -34,6 +36,7 @@ pub struct Shared {
     pub vectorized: Box<dyn VectorizedEngine>,
     pub vector_cache: Arc<vector_tree::Cache>,
     pub vector_backlog: Arc<Backlog>,
+    pub resources: Arc<Resources>,
     /// Tells apart the large values that one transaction stores.
     pub(crate) stored_values: AtomicU32,
     pub(crate) large_object_oids: large_objects::OidBlocks,
@@ -46,8 +49,10 @@ impl Shared {
         kv: Arc<dyn KvStore>,
         vectorized: Box<dyn VectorizedEngine>,
         optimizer: &'static dyn Optimizer,
+        resources: Arc<Resources>,
     ) -> Self {
         Self {
+            resources,
             vectorized,
             optimizer,
             codes: TableCodes::default(),
@@ -100,6 +105,18 @@ pub trait Host: SessionFacts + AuthorityHost + TransactionHost + ClusterHost + R
 
     /// A copy whose functions see `catalog`, in which the transaction has created `new_sequences`.
     fn with_catalog(&self, catalog: Arc<Catalog>, new_sequences: &[u32]) -> Arc<dyn Host>;
+}
+
+/// That of the transaction of `host`.
+#[inline]
+pub(crate) fn disk_gate(host: &dyn Host) -> DiskGate<'_> {
+    DiskGate { resources: &host.shared().resources, added: host.uncommitted() }
+}
+
+/// The groups whose disk space `table` takes.
+#[inline]
+pub fn groups_of(table: &TableDescriptor) -> [GroupId; 2] {
+    [GroupId::Role(table.owner), GroupId::Database(table.database)]
 }
 
 /// The role that a statement runs as, and what it may do.

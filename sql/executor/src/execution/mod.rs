@@ -28,8 +28,9 @@ mod with_frame;
 
 pub use context::{ChosenPartitions, ExecContext, Named};
 pub use engine::{ColumnRead, ColumnScan, Fragment, ScanStep, VectorizedEngine};
+pub(crate) use host::disk_gate;
 pub use host::{
-    AuthorityHost, ClusterHost, Host, RoutineHost, Shared, TransactionHost, TriggerCall,
+    AuthorityHost, ClusterHost, Host, RoutineHost, Shared, TransactionHost, TriggerCall, groups_of,
 };
 pub(crate) use operator::{ALL, BATCH_ROWS, has_room};
 pub use operator::{Batch, Demand, Input, Operator};

@@ -5,7 +5,7 @@ mod listing;
 pub use large_objects::{Descriptors, Function, LargeObjects, has_any};
 pub(crate) use listing::Listing;
 
-use crate::execution::{ExecContext, Host};
+use crate::execution::{ExecContext, Host, disk_gate};
 use catalog::{Catalog, DatabaseDescriptor, Oid};
 use core_domain::{Feature, KvTransaction, WaitPolicy};
 use plan::{DdlPlan, LargeObjectChange};
@@ -21,7 +21,8 @@ pub fn of_database<'a>(
 ) -> LargeObjects<'a> {
     let (shared, is_upgraded) = (host.shared(), host.has_feature(Feature::LargeValues));
     let (kv, oids, rights) = (&*shared.kv, &shared.large_object_oids, host.rights());
-    LargeObjects { txn, kv, oids, rights, is_upgraded, catalog, database, wait }
+    let disk = disk_gate(host);
+    LargeObjects { txn, kv, oids, rights, is_upgraded, catalog, database, wait, disk }
 }
 
 /// # Errors

@@ -9,6 +9,7 @@ use super::activity::Changes;
 use super::cache::Preview;
 use catalog::statistics::Analysis;
 use core_domain::TableId;
+use sql_base::disk_space::AddedData;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,6 +19,14 @@ pub struct Uncommitted {
     pub changes: BTreeMap<TableId, Changes>,
     /// Oldest first. A savepoint remembers how many there were.
     pub analyses: Vec<Preview>,
+    /// What it has added to the disk space of roles and databases.
+    pub added: AddedData,
+}
+
+impl AsMut<AddedData> for Uncommitted {
+    fn as_mut(&mut self) -> &mut AddedData {
+        &mut self.added
+    }
 }
 
 impl Uncommitted {

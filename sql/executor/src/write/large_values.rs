@@ -113,7 +113,9 @@ async fn put_chunks(
     let mut scratch = Vec::new();
     for (key, bytes) in chunks::keys(code.table.id, pointer).zip(payload.chunks(chunk_bytes)) {
         ctx.eval().charge(bytes.len())?;
-        ctx.txn.put(key, chunks::encode(bytes, &mut scratch))?;
+        let chunk = chunks::encode(bytes, &mut scratch);
+        ctx.add_data(&code.table, chunk.len())?;
+        ctx.txn.put(key, chunk)?;
         ctx.txn.spill().await?;
     }
     Ok(pointer)

@@ -64,6 +64,7 @@ pub async fn merge_rows(
         .with_hint("Write the row at the strong or causal consistency level."));
     }
     let ctx = ctx.acting_for(ctx.owner_of(&code.table));
+    ctx.host.uncommitted().lock().added.exempt();
     for Replacement { old, new, .. } in &changes {
         // The table may have been attached since, or be a default partition that has got a sibling.
         if let Some(new) = new {

@@ -209,6 +209,9 @@ impl<'a> Writer<'a> {
             value.clear();
             let stored = self.with_pointers(row).await.map_err(|error| self.blame(at, error))?;
             self.code.encoder.append(&stored, lineage, &mut value);
+            let indexed = entries.iter().flatten().map(|own| own.key.len() + own.value.len());
+            let bytes = key.len() + value.len() + indexed.sum::<usize>();
+            self.ctx.add_data(&self.code.table, bytes).map_err(|error| self.blame(at, error))?;
             if !is_hidden {
                 unconfirmed.note(key, self.lines[at]);
             }
@@ -406,6 +409,10 @@ impl<'a> Writer<'a> {
             self.log(Some(&change.old), Some(&change.new))?;
             let value = self.encode_change(change, lineage).await?;
             let key = moved.unwrap_or_else(|| change.key.clone());
+            // The DELETE behind an ON DELETE SET NULL must work at the limit too.
+            if !effects.is_in_action {
+                self.ctx.add_data(&self.code.table, key.len() + value.len())?;
+            }
             self.write_inverted(Some((&change.key, &change.old)), Some((&key, &change.new)))?;
             occupied.set(key.clone(), Some(value.clone()));
             self.ctx.txn.put(key, value)?;
@@ -654,6 +661,7 @@ impl<'a> Writer<'a> {
         let value = self.encode_new(&place.row, lineage).await?;
         let (row, writes) = place.into_writes(value, &self.code);
         for IndexEntry { key, value, exclusive } in writes {
+            self.ctx.add_data(&self.code.table, key.len() + value.len())?;
             if exclusive {
                 occupied.set(key.clone(), Some(value.clone()));
             }

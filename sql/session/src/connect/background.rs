@@ -59,14 +59,18 @@ impl Session {
         sql: &'a str,
         params: Vec<Datum>,
     ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
-        Box::pin(sql_base::cpu::supervised(Box::pin(async move {
-            self.take_notices();
-            let prepared = self.prepare(sql, &[]).await?;
-            match self.execute(&prepared, params).await? {
-                Outcome::Rows { mut rows, .. } => rows.collect().await,
-                _ => Ok(Vec::new()),
-            }
-        })))
+        let consumer = Some(self.core.consumer.clone());
+        Box::pin(sql_base::cpu::supervised_for(
+            consumer,
+            Box::pin(async move {
+                self.take_notices();
+                let prepared = self.prepare(sql, &[]).await?;
+                match self.execute(&prepared, params).await? {
+                    Outcome::Rows { mut rows, .. } => rows.collect().await,
+                    _ => Ok(Vec::new()),
+                }
+            }),
+        ))
     }
 }
 

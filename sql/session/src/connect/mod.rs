@@ -15,7 +15,7 @@ use catalog::{Catalog, DatabaseDescriptor, RoleDescriptor, older_dumps};
 use core_domain::time::cluster_micros;
 use datum::PgVersion;
 use futures::future::BoxFuture;
-use settings::registry::{at, position};
+use settings::registry::{at, limit_position, position};
 use settings::{Settings, UNPRIVILEGED};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
@@ -187,6 +187,7 @@ impl Server {
             role,
             database,
             settings,
+            &self.shared.resources,
         ))
     }
 
@@ -228,6 +229,7 @@ fn apply_stored_settings(core: &SessionCore, catalog: &Catalog) {
     let identity = core.effective().identity.clone();
     for (name, value) in catalog.settings_for(core.database_oid, identity.actor.role) {
         let allowed = match position(name) {
+            _ if limit_position(name).is_some() => continue,
             Some(at::ROLE) if identity.internal.is_some() => continue,
             Some(at::ROLE) => core.authorize_setting(name, Some(value), catalog),
             _ => Ok(()),

@@ -78,9 +78,7 @@ pub(crate) struct Seen {
 
 /// Runs a future to its end on this worker thread, which the runtime replaces meanwhile.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let output = core_domain::blocking::block_on(future);
-    sql_base::cpu::end_wait();
-    output
+    sql_base::cpu::block_on(future)
 }
 
 /// Runs the work of a function. Its failure does not make the statement run again, because a rollback of the statement would not undo

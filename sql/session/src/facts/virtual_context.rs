@@ -102,6 +102,13 @@ impl Facts {
             "sequence_reserves" => self.server.sequences.reserve_infos(&self.scope.catalog),
             _ => Vec::new(),
         };
+        let resource_use = match table.name {
+            "resource_use" => {
+                let (rights, catalog) = (&self.scope.authority.rights, &self.scope.catalog);
+                self.heard(Box::pin(self.server.resource_use(rights, catalog)).await)
+            }
+            _ => Vec::new(),
+        };
         let prepared_transactions = match table.name {
             "pg_prepared_xacts" => self.prepared_transactions().await?,
             _ => Vec::new(),
@@ -217,6 +224,7 @@ impl Facts {
             events,
             jobs,
             recoverable,
+            resource_use,
             sequence_reserves,
             slots,
             subscriptions,
@@ -340,7 +348,7 @@ impl Facts {
             let (state, queued) = session_core::shown_state(&session.state);
             // A statement on its own began its transaction.
             let begun = match (session.transaction_start, session.state.as_str()) {
-                (0, "active") => session.query_start,
+                (0, "active" | session_core::HELD_BACK) => session.query_start,
                 (begun, _) => begun,
             };
             SessionInfo {

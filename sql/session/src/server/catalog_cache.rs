@@ -30,6 +30,7 @@ use core_domain::{
     TxnOptions, WaitPolicy, out_of_line,
 };
 use parking_lot::{Mutex, RwLock};
+use sql_base::resources::Resources;
 use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,6 +57,8 @@ pub struct CatalogCache {
     current: RwLock<Option<Arc<Catalog>>>,
     /// It is told of each catalog, and up to when that is the newest.
     pub(super) gate: Arc<ReadOnlyGate>,
+    /// It is given the limits of each catalog.
+    pub(super) resources: Arc<Resources>,
     start: Instant,
     /// Milliseconds since `start`.
     checked_at_ms: AtomicU64,
@@ -83,6 +86,7 @@ impl CatalogCache {
     pub fn new(kv: Arc<dyn KvStore>, version: ClusterVersion) -> Self {
         Self {
             gate: Arc::new(ReadOnlyGate::new(&kv)),
+            resources: Arc::default(),
             kv,
             version,
             current: RwLock::new(None),
@@ -322,6 +326,7 @@ impl CatalogCache {
         }
         self.changes.write().record(current.as_deref(), &catalog, since);
         self.gate.follow_catalog(&catalog, since);
+        self.resources.set_limits(super::resources::limits_of(&catalog));
         *current = Some(catalog);
     }
 

@@ -34,6 +34,7 @@
 //! registry.rs           the sessions, by process id
 //! repair.rs             range checks, and what a recovery needs of SQL
 //! rule_index.rs         the pins and blocks that this node obeys
+//! resources/            the limits of roles and databases, and their use
 //! sequence_reserves.rs  keeps this node's reserves of sequence values filled
 //! services.rs           the traits through which services register
 //! shard_ranges.rs       gives the shards of busy tables their own ranges
@@ -82,6 +83,7 @@ mod provisional;
 pub mod read_only;
 mod registry;
 mod repair;
+mod resources;
 pub(crate) mod rule_index;
 pub mod sequence_reserves;
 pub mod services;
@@ -373,6 +375,8 @@ pub struct Server {
     pub(crate) logins: Logins,
     pub(crate) custody: custody::Custody,
     sites: sites::Sites,
+    table_sizes: resources::TableSizes,
+    pub(crate) workers: resources::Workers,
     throttle: Throttle,
     login_policy: Mutex<Arc<::login::Policy>>,
     has_unix_socket: AtomicBool,
@@ -401,10 +405,10 @@ impl Server {
         });
         let runs =
             Runs::new(config.node, kv.clone(), ask, monitor.metrics.distributed_runs.clone());
-        let (catalog, shared) = (
-            Arc::new(CatalogCache::new(kv.clone(), config.cluster_view.cluster_version())),
-            Shared::new(kv.clone(), Box::new(vectorized::Engine::new(runs)), optimizer),
-        );
+        let catalog =
+            Arc::new(CatalogCache::new(kv.clone(), config.cluster_view.cluster_version()));
+        let engine = Box::new(vectorized::Engine::new(runs));
+        let shared = Shared::new(kv.clone(), engine, optimizer, catalog.resources.clone());
         let (events, cache) = (config.events.clone(), shared.statistics.clone());
         let statistics = StatisticsService::new(kv.clone(), catalog.clone(), events, cache);
         let mut tasks = statistics.start();
@@ -434,6 +438,8 @@ impl Server {
             oids: OidBlock::default(),
             custody: custody::Custody::new(),
             sites: sites::Sites::default(),
+            table_sizes: Default::default(),
+            workers: Default::default(),
             plans: PlanCache::new(config.plan_cache_entries_max),
             templates: PlanCache::new(config.plan_cache_entries_max),
             sightings: Sightings::default(),
@@ -469,6 +475,7 @@ impl Server {
         });
         server.kv.guard_writes(server.read_only.clone());
         server.follow_events();
+        server.enforce_resource_limits();
         server.size_vector_cache();
         server.maintain_vector_indexes();
         if server.kv.edge().is_none() {
@@ -585,7 +592,7 @@ impl Server {
 
     /// Bytes of the rows that statements keep at the moment.
     pub fn query_bytes(&self) -> usize {
-        memory::kept_bytes()
+        memory::node_kept_bytes()
     }
 
     pub fn column_cache_bytes(&self) -> usize {

@@ -18,6 +18,8 @@
 //! shanghai.edges              EdgeContacts, EdgeRemoved ─▶ all, at once
 //! shanghai.plans              Plans ─▶ all, at once
 //! a pin or a block            Settings ─▶ all, at once
+//! shanghai.resource_use       ResourceUse ─▶ all, at once
+//! sessions held back          TableBlockers ─▶ all, at once
 //! an edge node's vectors      VectorQueues ─▶ its gateway
 //! ```
 //!
@@ -27,8 +29,8 @@ use super::registry::may_be_on;
 use super::sites::EdgeRecord;
 use super::{ClusterView, Server};
 use crate::monitor::statements::{self, StatementKey};
-use crate::session_core::SessionCore;
 use crate::session_core::proxied::SessionAddress;
+use crate::session_core::{HELD_BACK, SessionCore};
 use bytes::Bytes;
 use catalog::builtin::roles::SIGNAL_BACKEND;
 use catalog::{Catalog, Oid, Rights};
@@ -127,6 +129,10 @@ pub enum Question {
     Settings(Vec<u8>),
     /// Of this database. Answered by a [`WorkloadReport`](super::workload::WorkloadReport). Needs cluster version 9.
     Workload(Oid),
+    /// Answered by the [`GroupUse`](sql_base::resources::GroupUse) of each role and database. Needs cluster version 9.
+    ResourceUse,
+    /// Answered by `TableBlockers` of `resources/lock_holders.rs`. Needs cluster version 9.
+    TableBlockers,
 }
 
 /// The nodes that did not answer, and why.
@@ -216,7 +222,7 @@ impl SessionReport {
             application_name: application.unwrap_or_default(),
             peer: core.peer,
             connected_at: core.connected_at,
-            state: activity.state.to_owned(),
+            state: if core.consumer.is_held_back() { HELD_BACK } else { activity.state }.to_owned(),
             state_change: activity.state_change,
             query: activity.query[..shown].to_owned(),
             query_start: activity.query_start,
@@ -324,6 +330,8 @@ impl Server {
                 encode(&true)
             }
             Question::Workload(database) => encode(&super::workload::report(self, database)),
+            Question::ResourceUse => encode(&self.shared.resources.report()),
+            Question::TableBlockers => encode(&self.table_blockers()),
             Question::Tls => encode(&self.tls()),
             Question::FunctionUsage => encode(&self.function_usage()),
             Question::Usage => encode(&self.usage()),
@@ -419,6 +427,31 @@ impl Server {
         unheard.extend(unknown.into_iter().map(|node| (node, reason.to_owned())));
         unheard.sort();
         (answers, Unheard(unheard))
+    }
+
+    /// The answers of those other nodes that are not suspected to be down.
+    pub(crate) async fn ask_heard<T: DeserializeOwned>(&self, question: &Question) -> Vec<T> {
+        let (question, nodes) = (encode(question), self.other_nodes_heard());
+        let asked = nodes.iter().map(|node| self.ask::<T>(node, question.clone()));
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// The engines' estimates of `spans`, by the largest replica of each range. No two spans may have the same number.
+    pub async fn stored_bytes_of_all(
+        &self,
+        spans: Vec<(u32, Span)>,
+    ) -> (HashMap<u32, u64>, Unheard) {
+        let own = self.config.cluster_view.stored_bytes(&spans);
+        let (answers, unheard) =
+            self.ask_all::<Vec<(u32, u64, u64)>>(&Question::StoredBytes(spans)).await;
+        let mut largest: HashMap<(u32, u64), u64> = HashMap::new();
+        for (span, range, bytes) in answers.into_iter().flatten().chain(own) {
+            let known = largest.entry((span, range)).or_default();
+            *known = bytes.max(*known);
+        }
+        let mut sizes = HashMap::new();
+        largest.into_iter().for_each(|((span, _), bytes)| *sizes.entry(span).or_default() += bytes);
+        (sizes, unheard)
     }
 
     /// The sessions of all nodes that answer.

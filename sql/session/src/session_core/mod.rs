@@ -26,6 +26,7 @@ use settings::registry::at;
 use settings::{Effective, Settings};
 use sql_base::limits::Deadline;
 use sql_base::memory::Kept;
+use sql_base::resources::{Consumer, Resources};
 use sql_error::{Notice, SqlError, SqlResult, sqlstate};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -36,6 +37,9 @@ use tokio::sync::Notify;
 /// The state of a session that waits for admission, as nodes report it to each other. It is shown as `active`, with [`WAIT_EVENT`].
 pub(crate) const QUEUED: &str = "queued";
 const WAIT_EVENT: (&str, &str) = ("IPC", "Admission");
+/// The same for a session that waits because of the weight of its role or its database.
+pub(crate) const HELD_BACK: &str = "held back";
+const HELD_BACK_EVENT: (&str, &str) = ("IPC", "CpuWeight");
 
 pub struct SessionCore {
     pub pid: i32,
@@ -49,6 +53,8 @@ pub struct SessionCore {
     pub(crate) tls: Option<system_tables::TlsInfo>,
     pub database: String,
     pub database_oid: u32,
+    /// It is charged to the login role and the database, whatever role the session acts as.
+    pub consumer: Arc<Consumer>,
     pub peer: Option<SocketAddr>,
     /// False for the server's own sessions.
     pub(crate) is_client: bool,
@@ -170,6 +176,7 @@ impl SessionCore {
         login_role: u32,
         database: &catalog::DatabaseDescriptor,
         settings: Settings,
+        resources: &Resources,
     ) -> Self {
         let now = cluster_micros();
         Self {
@@ -179,6 +186,7 @@ impl SessionCore {
             login_role,
             database: database.name.clone(),
             database_oid: database.oid,
+            consumer: resources.consumer(login_role, database.oid),
             system_user: params.system_user.clone(),
             tls: params.tls.clone(),
             peer: params.peer,
@@ -460,6 +468,7 @@ pub(crate) enum Request {
 pub fn shown_state(state: &str) -> (&str, Option<(&'static str, &'static str)>) {
     match state {
         QUEUED => ("active", Some(WAIT_EVENT)),
+        HELD_BACK => ("active", Some(HELD_BACK_EVENT)),
         state => (state, None),
     }
 }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use plan::hints::{ExecutedPlan, Hints};
 use plan::steering::Steering;
 use settings::Effective;
+use sql_base::resources::Account;
 use sql_error::{SqlError, sqlstate};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -30,6 +31,7 @@ pub(crate) type Receipt = Arc<Mutex<Option<Guarantee>>>;
 pub(crate) struct Meter {
     /// Of its database.
     pub(crate) counters: DatabaseCounters,
+    account: Arc<Account>,
     pub(crate) planning: Option<Planning>,
     /// How often the running statement has been executed again.
     pub(crate) retries: u64,
@@ -41,9 +43,17 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    pub(crate) fn new(counters: DatabaseCounters) -> Self {
+    pub(crate) fn new(counters: DatabaseCounters, account: Arc<Account>) -> Self {
         let last_guarantee = Receipt::default();
-        Self { counters, planning: None, retries: 0, last_guarantee, pin: None, planned: None }
+        Self {
+            counters,
+            account,
+            planning: None,
+            retries: 0,
+            last_guarantee,
+            pin: None,
+            planned: None,
+        }
     }
 
     /// The plan of the client's statement that has just run. `None` if it took a short path, or failed before it was planned.
@@ -89,6 +99,7 @@ impl Meter {
             if changes { &metrics.rows_changed } else { &metrics.rows_returned }
                 .inc_by(execution.rows);
         }
+        error.inspect(|error| self.account.count_refusal(error));
         let mut counters = self.counters.lock();
         counters.active_micros += execution.took.as_micros() as u64;
         counters.deadlocks +=

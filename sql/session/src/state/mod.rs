@@ -81,6 +81,8 @@ pub struct Session {
     pub(crate) meter: Meter,
     /// That of the cluster's settings which the session follows.
     system_version: u64,
+    /// Of the resource limits that its settings show.
+    limits_version: u64,
     /// A stream that the client has not finished, in a transaction that goes on.
     pub(crate) open_stream: Option<OpenStream>,
     /// How long the statement that is about to begin has waited for admission.
@@ -123,6 +125,7 @@ impl Session {
             core.settings.lock().set_standby(true);
         }
         let (effective, system_version) = (core.effective(), core.settings.lock().system_version());
+        let account = core.consumer.account.clone();
         Self {
             server,
             core,
@@ -130,12 +133,13 @@ impl Session {
             last_actor: effective.identity.actor,
             effective,
             system_version,
+            limits_version: 0,
             txn: Transaction::default(),
             prepared: PreparedStatements::default(),
             portals: Portals::default(),
             temporary: Temporary::default(),
             causal: Causality::default(),
-            meter: Meter::new(counters),
+            meter: Meter::new(counters, account),
             open_stream: None,
             queued: Duration::ZERO,
             shown_text: None,
@@ -446,6 +450,10 @@ impl Session {
             self.system_version = system.cluster().version;
             self.core.settings.lock().follow(system);
             self.renew_effective();
+        }
+        let limits_version = self.server.shared.resources.limits_version();
+        if std::mem::replace(&mut self.limits_version, limits_version) != limits_version {
+            self.core.show_resource_limits();
         }
         let is_standby = self.server.read_only.is_closed();
         if self.effective.is_standby != is_standby && self.txn.block == Block::None {

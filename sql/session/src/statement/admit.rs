@@ -1,45 +1,61 @@
-//! A session's part in admission control: new transactions wait for a turn, and the session's limits end its waits for slow leaders.
+//! A session's part in admission control: new transactions wait for a turn, statements wait for the share of their role, and the session's limits end its waits for slow leaders.
 
 use crate::session_core::{QUEUED, SessionCore};
 use crate::state::Session;
 use admission::Priority;
 use admission::wait_limit::{self, Interrupt};
+use sql_base::cpu;
 use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 impl Session {
-    /// Whether a transaction that begins now must call [`await_admission`](Self::await_admission).
-    pub fn needs_admission(&mut self) -> bool {
+    /// Whether a client's message with a statement must wait in [`await_admission`](Self::await_admission).
+    pub fn needs_admission(&mut self, begins_transaction: bool) -> bool {
+        let needs_turn = cpu::needs_turn(begins_transaction);
+        if !begins_transaction {
+            return needs_turn;
+        }
         forget_admission_wait(self);
-        sql_base::cpu::begin_short_work();
-        admission::controller().is_overloaded(sql_base::cpu::poll_began())
+        cpu::begin_short_work();
+        needs_turn || is_overloaded()
     }
 
-    /// Waits for the turn of a new transaction, before its first statement is parsed.
+    /// Waits for a turn, before the statement is parsed.
     ///
     /// # Errors
     /// The wait was cancelled, or took longer than `statement_timeout`.
-    pub async fn await_admission(&mut self) -> SqlResult<()> {
+    pub async fn await_admission(&mut self, begins_transaction: bool) -> SqlResult<()> {
         self.follow_system_settings();
-        if self.core.settings.lock().show("admission_control")? == "off" {
-            return Ok(());
-        }
+        let is_controlled =
+            begins_transaction && self.core.settings.lock().show("admission_control")? != "off";
         // Other sessions may wait for an advisory lock that outlives its transaction.
         let priority =
             if self.core.advisory.is_in_use() { Priority::Running } else { Priority::New };
         self.core.clear_cancel();
         self.note_activity(QUEUED, Some(&Arc::default()));
         let began = Instant::now();
+        let turns = async {
+            // The turn of the account comes second, because it lasts for only one poll.
+            if is_controlled && is_overloaded() {
+                let _passing = cpu::Passing::begin();
+                admission::controller().enqueue(priority).await;
+            }
+            cpu::turn().await;
+        };
         let admitted = tokio::select! {
             biased;
             error = self.core.limit_reached(self.limits()) => Err(error),
-            () = admission::controller().enqueue(priority) => Ok(()),
+            () = turns => Ok(()),
         };
         self.queued = began.elapsed();
         self.note_activity(self.txn.idle_state(), None);
-        admitted
+        if begins_transaction { admitted } else { self.noting(admitted) }
     }
+}
+
+fn is_overloaded() -> bool {
+    admission::controller().is_overloaded(cpu::poll_began())
 }
 
 /// The statement that waited is over, so the wait must not count toward the next one's `statement_timeout`.

@@ -199,7 +199,11 @@ fn run_single_row(
     let table = &write.statement.table;
     // Only the ordinary path spills.
     let buffered_max = BUFFERED_BYTES_MAX.min(session.effective.transaction_memory / 8);
-    let room = buffered_max.checked_sub(kv.summary().buffered_bytes)?;
+    let mut room = buffered_max.checked_sub(kv.summary().buffered_bytes)?;
+    if !write.statement.deletes() {
+        let groups = executor::execution::groups_of(table);
+        room = room.min(sql_base::disk_space::room(&session.server.shared.resources, &groups));
+    }
     let code = match write.code.get() {
         Some(code) => code,
         None => {

@@ -446,7 +446,9 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
             Some(prepared) => kv.prepare(name_key(&prepared.name), record::encode(prepared).into()),
             None => kv.commit(),
         };
+        let passing = sql_base::cpu::Passing::begin();
         let committed = telemetry::trace::span("commit").around(ending).await;
+        drop(passing);
         if let Some(began) = began {
             session.server.monitor.metrics.commit_seconds.observe(began.elapsed().as_secs_f64());
         }
@@ -504,7 +506,8 @@ async fn commit_or_prepare(session: &mut Session, name: Option<&str>) -> SqlResu
         session.server.catalog.install(catalog, committed_at);
         session.server.statistics.schema_changed();
     }
-    let Uncommitted { changes, analyses } = std::mem::take(&mut *session.core.uncommitted.lock());
+    let Uncommitted { changes, analyses, .. } =
+        std::mem::take(&mut *session.core.uncommitted.lock());
     if !changes.is_empty() {
         session.server.shared.statistics.activity.committed(changes, committed_at);
     }

@@ -54,9 +54,9 @@ impl Server {
             plan = start.plan.decode(&catalog);
         }
         let (plan, (context, core)) = (plan?, stand_in(self, &start, catalog)?);
-        vectorized::Engine::of(&self.shared)
-            .runs
-            .start(start, &plan, &context, move || core.cancel());
+        // The tasks that it spawns are charged to the same session.
+        let (runs, consumer) = (&vectorized::Engine::of(&self.shared).runs, core.consumer.clone());
+        consumer.enter(|| runs.start(start, &plan, &context, move || core.cancel()));
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Stands in for a session on another node, whose query runs here too.
 //!
 //! The coordinator has checked privileges and applied row security while it planned, and its plan asks nothing of the session. So the
-//! stand-in has no role and no rights.
+//! stand-in has no role and no rights. It is only charged to the coordinator's role.
 
 use crate::facts::{CatalogScope, Facts};
 use crate::server::Server;
@@ -32,7 +32,11 @@ pub(super) fn stand_in(
     let mut settings = Settings::new("", server.settings.current());
     start.settings.iter().try_for_each(|(name, value)| settings.set_reset_value(name, value))?;
     settings.pin_version(start.types.version);
-    let core = Arc::new(SessionCore::new(0, 0, &ConnectParams::default(), 0, database, settings));
+    let (params, resources) = (ConnectParams::default(), &server.shared.resources);
+    let mut core = SessionCore::new(0, 0, &params, 0, database, settings, resources);
+    core.consumer = resources.consumer(start.role, start.database);
+    server.workers.add(&core.consumer, start.txn);
+    let core = Arc::new(core);
     let (txn, deadline) = (server.kv.join_snapshot(start.snapshot), Arc::new(Deadline::at(None)));
     let facts = Facts {
         server: server.clone(),

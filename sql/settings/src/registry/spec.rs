@@ -51,6 +51,8 @@ pub enum Scope {
     Session,
     /// ALTER SYSTEM or a flag: it holds for a whole node.
     Node,
+    /// ALTER ROLE or ALTER DATABASE, by a superuser: it holds for all their sessions together.
+    Limit,
     /// Shown, never set.
     Internal,
 }
@@ -71,11 +73,12 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// The part of the reference that lists it: `node`, `session`, `compatibility`, `fixed` or `nominal`.
+    /// The part of the reference that lists it: `node`, `limit`, `session`, `compatibility`, `fixed` or `nominal`.
     pub fn group(&self) -> &'static str {
         let has_one_value = self.has_one_value || matches!(self.domain, Domain::Enum([_]));
         match self.scope {
             Scope::Node => "node",
+            Scope::Limit => "limit",
             Scope::Internal if self.description == NO_SUCH_PART => "nominal",
             Scope::Internal => "fixed",
             Scope::Session
@@ -140,6 +143,15 @@ pub(super) const fn node(
     description: &'static str,
 ) -> Spec {
     Spec { scope: Scope::Node, ..user(name, default, domain, description) }
+}
+
+pub(super) const fn limit(
+    name: &'static str,
+    default: &'static str,
+    domain: Domain,
+    description: &'static str,
+) -> Spec {
+    Spec { scope: Scope::Limit, ..user(name, default, domain, description) }
 }
 
 pub(super) const fn reported(mut spec: Spec) -> Spec {

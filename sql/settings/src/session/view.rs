@@ -16,6 +16,7 @@ impl Settings {
             context: match spec.scope {
                 Scope::Session if is_for_superusers(at) => "superuser",
                 Scope::Session => "user",
+                Scope::Limit => "superuser",
                 Scope::Node => "sighup",
                 Scope::Internal => "internal",
             }

@@ -18,7 +18,7 @@ use catalog::rows::RowView;
 use core_domain::probes::CodeProbe;
 use core_domain::{Key, PackedRows, Span};
 use executor::table_code::TableCode;
-use sql_base::memory::batch_bytes_max;
+use sql_base::memory::shared_batch_bytes_max;
 use sql_error::SqlResult;
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ impl Folding<'_> {
     fn with_new_keys(&self) -> SqlResult<Vec<Segment>> {
         let (keys, stored_bytes) = (self.keys(), self.stored_bytes());
         let count = part_count(keys.len(), segment_rows())
-            .max(part_count(stored_bytes, batch_bytes_max()))
+            .max(part_count(stored_bytes, shared_batch_bytes_max()))
             .min(keys.len().max(1));
         let rows_of = |part: usize| keys.len() * part / count..keys.len() * (part + 1) / count;
         let mut columns = vec![Vec::<(usize, Arc<Column>)>::new(); count];

@@ -7,7 +7,7 @@ use executor::execution::ExecContext;
 use executor::profile::ReadCounts;
 use executor::table_code::TableCode;
 use sql_base::cpu;
-use sql_base::memory::batch_bytes_max;
+use sql_base::memory::shared_batch_bytes_max;
 use sql_error::SqlResult;
 use std::sync::Arc;
 use std::time::Instant;
@@ -104,7 +104,7 @@ impl Loader<'_> {
         origin: RangeVersion,
     ) -> SqlResult<Segment> {
         let mut unread = vec![span.clone()];
-        let (mut rows, bytes_max) = (SegmentBuilder::new(code, ordinals), batch_bytes_max());
+        let (mut rows, bytes_max) = (SegmentBuilder::new(code, ordinals), shared_batch_bytes_max());
         while !unread.is_empty() && rows.len() < segment_rows() && rows.stored_bytes() < bytes_max {
             let limits = (segment_rows() - rows.len(), bytes_max - rows.stored_bytes());
             rows.append(&self.read_page(&mut unread, limits).await?)?;
@@ -123,7 +123,7 @@ impl Loader<'_> {
     ) -> SqlResult<Option<Segment>> {
         let (mut rows, mut unread) = (SegmentBuilder::new(code, ordinals), vec![old.span.clone()]);
         while !unread.is_empty() {
-            if rows.stored_bytes() > 2 * batch_bytes_max() {
+            if rows.stored_bytes() > 2 * shared_batch_bytes_max() {
                 return Ok(None);
             }
             rows.append(&self.read_page(&mut unread, (usize::MAX, usize::MAX)).await?)?;

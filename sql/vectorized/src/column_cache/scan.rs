@@ -24,7 +24,7 @@ use core_domain::{ChangeList, Changes, Key, KvCommitted, RangeVersion, Span, Tab
 use executor::execution::{Batch, ColumnRead, ColumnScan, ExecContext, QueryContext, ScanStep};
 use executor::profile::ReadCounts;
 use expr::work::STEP;
-use sql_base::memory::batch_bytes_max;
+use sql_base::memory::shared_batch_bytes_max;
 use sql_error::{SqlError, SqlResult};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -219,7 +219,7 @@ impl CachedScan {
         }
         // A new segment takes the place of short ones, so that those do not pile up.
         let is_long = |own: &Segment| {
-            2 * own.keys.len() >= segment_rows() || 2 * own.stored_bytes >= batch_bytes_max()
+            2 * own.keys.len() >= segment_rows() || 2 * own.stored_bytes >= shared_batch_bytes_max()
         };
         let next = segments.iter().find(|own| self.is_full || is_long(&own.segment));
         let end = next.map_or(&checked.span.end, |own| &own.segment.span.start).min(&span.end);

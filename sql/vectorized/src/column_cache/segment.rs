@@ -12,7 +12,7 @@ use catalog::rows::{RowView, Slot};
 use core_domain::limits::Limit;
 use core_domain::{PackedRows, RangeVersion, Span, Timestamp};
 use executor::table_code::TableCode;
-use sql_base::memory::batch_bytes_max;
+use sql_base::memory::shared_batch_bytes_max;
 use sql_error::{SqlError, SqlResult};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -110,7 +110,7 @@ impl Segment {
 
     /// Its rows have grown, or `query_memory` has been lowered.
     pub fn is_oversized(&self) -> bool {
-        self.stored_bytes > 2 * batch_bytes_max()
+        self.stored_bytes > 2 * shared_batch_bytes_max()
     }
 
     /// See [`Delta::load`].
@@ -227,7 +227,7 @@ impl<'a> SegmentBuilder<'a> {
     /// Only internal ones.
     pub fn finish(self, span: Span, origin: RangeVersion, at: Timestamp) -> SqlResult<Segment> {
         let Self { code, columns, keys, stored_bytes } = self;
-        let stored_bytes = stored_bytes.min(batch_bytes_max());
+        let stored_bytes = stored_bytes.min(shared_batch_bytes_max());
         let column = |(ordinal, builder): (usize, ColumnBuilder)| {
             let column = Column::new(builder.finish()).map_err(arrow_error)?;
             Ok((ordinal, Arc::new(column)))

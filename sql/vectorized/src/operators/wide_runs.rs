@@ -26,6 +26,8 @@ const HELD_SHARE_MAX: usize = 4;
 
 /// The rows in memory, and later a merge, get this share even if the budget is exhausted. They cannot do with less.
 const HELD_SHARE_MIN: usize = 16;
+/// The same where hundreds of sorts would otherwise take the memory of other roles.
+const CROWDED_SHARE_MIN: usize = 256;
 
 /// Each run has an open file.
 const RUNS_MAX: usize = 4 * SPILL_FILES_OPEN_MAX;
@@ -96,7 +98,7 @@ impl WideRuns {
         let page = self.order.page(batch)?;
         self.held_bytes += batch_bytes(&page.batch) + page.keys.size();
         self.held.push(page);
-        if self.held_bytes <= memory::budget() / HELD_SHARE_MIN {
+        if self.held_bytes <= held_bytes_min() {
             self.reservation.resize(self.held_bytes);
         } else if self.held_bytes > memory::budget() / HELD_SHARE_MAX
             || self.reservation.try_resize(self.held_bytes).is_err()
@@ -272,4 +274,9 @@ impl Merge {
         let cursors = self.cursors.iter().enumerate();
         cursors.min_by_key(|(_, cursor)| cursor.page.keys.row(cursor.at)).map(|(at, _)| at)
     }
+}
+
+/// What a sort may hold even if the budget is used up.
+fn held_bytes_min() -> usize {
+    memory::budget() / if memory::is_crowded() { CROWDED_SHARE_MIN } else { HELD_SHARE_MIN }
 }

@@ -154,6 +154,8 @@ fn start_message(run: RunId, team: Team, layout: &Layout, exec: &ExecContext) ->
         plan: SentPlan::new(layout)?,
         shares: Shares::new(),
         database: exec.database,
+        role: sql_base::resources::current_consumer().map_or(0, |own| own.account.role()),
+        txn: exec.txn.id().0,
         snapshot,
         types: (*exec.types).clone(),
         statement_timestamp: exec.statement_timestamp,

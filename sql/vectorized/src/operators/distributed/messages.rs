@@ -50,6 +50,10 @@ pub struct Start {
     pub plan: SentPlan,
     pub shares: Shares,
     pub database: u32,
+    /// The login role, whose limits the workers obey. Zero if the query has none.
+    pub role: u32,
+    /// The coordinator's transaction. Workers do not hold the query back while others wait for that.
+    pub txn: u64,
     pub snapshot: SharedSnapshot,
     pub types: TypeContext,
     pub statement_timestamp: i64,
