@@ -16,6 +16,7 @@ import { network } from "./pages/network.js";
 import { node } from "./pages/node.js";
 import { overview, STATUS_TONES } from "./pages/overview.js";
 import { ranges } from "./pages/ranges.js";
+import { resources } from "./pages/resources.js";
 import { sessions } from "./pages/sessions.js";
 import { settings } from "./pages/settings.js";
 import { sites } from "./pages/sites.js";
@@ -23,7 +24,7 @@ import { statement } from "./pages/statement.js";
 import { statements } from "./pages/statements.js";
 import { tables } from "./pages/tables.js";
 
-const PAGES = new Map(Object.entries({ overview, node, network, sites, ranges, tables, statements, statement, advice, sessions, locks, conflicts, jobs, settings, events }));
+const PAGES = new Map(Object.entries({ overview, node, network, sites, ranges, tables, statements, statement, advice, sessions, resources, locks, conflicts, jobs, settings, events }));
 const HEALTH_INTERVAL_MS = 1000;
 const PAGE_INTERVAL_MS = 2000;
 

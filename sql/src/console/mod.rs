@@ -6,6 +6,7 @@
 //! plans.rs       the history of plans, pins and blocks
 //! tables.rs      the sizes and use of tables and indexes
 //! advice.rs      the index advice
+//! resources.rs   the use and limits of roles and databases
 //! outline.rs     the schema without values, for debug bundles
 //! viewer.rs      who is looking
 //! conflicts.rs   provisional writes and conflicts
@@ -19,6 +20,7 @@ mod advice;
 mod conflicts;
 mod outline;
 mod plans;
+mod resources;
 mod sites;
 mod statements;
 mod tables;
@@ -28,6 +30,7 @@ pub use advice::{Advice, advice};
 pub use conflicts::{Conflicts, conflicts, open_conflicts, resolve};
 pub use outline::{TableOutline, schema_outline};
 pub use plans::{Plans, change_rule, plans};
+pub use resources::{Resources, resources};
 pub use session::server::statement_rules::RuleChange;
 pub use sites::{Sites, sites};
 pub use statements::{StatementDetail, Statements, statement, statements};

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sql::SqlError;
 use sql::console::{
-    Conflicts, Sessions, Sites, StatementDetail, Statements, TableOrder, Tables, Viewer,
+    Conflicts, Resources, Sessions, Sites, StatementDetail, Statements, TableOrder, Tables, Viewer,
 };
 use std::sync::Arc;
 
@@ -37,6 +37,7 @@ pub(super) fn routes(watched: &Arc<Watched>) -> Router<Arc<Watched>> {
         .route("/tables", get(tables))
         .route("/advice", get(advice))
         .route("/network", get(network))
+        .route("/resources", get(resources))
         .route("/sites", get(sites))
         .route("/sessions/{pid}/{action}", post(interrupt))
         .route("/conflicts", get(conflicts))
@@ -156,6 +157,10 @@ async fn network(running: Running, _: Asker) -> Json<Value> {
         json!({ "id": node.id, "locality": node.locality, "round_trips": trips })
     });
     Json(json!({ "nodes": Vec::from_iter(nodes), "unheard": survey.unheard() }))
+}
+
+async fn resources(running: Running, Asker(viewer): Asker) -> Answer<Resources> {
+    Ok(Json(sql::console::resources(running.server(), &viewer).await?))
 }
 
 async fn sites(running: Running, _: Asker) -> Json<Sites> {

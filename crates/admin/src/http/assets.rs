@@ -32,6 +32,7 @@ const FILES: &[(&str, &str)] = &files![
     "pages/overview.js",
     "pages/plans.js",
     "pages/ranges.js",
+    "pages/resources.js",
     "pages/sessions.js",
     "pages/settings.js",
     "pages/sites.js",
