@@ -33,7 +33,7 @@ pub struct Extension {
     functions: &'static [&'static str],
 }
 
-pub static EXTENSIONS: [Extension; 21] = [
+pub static EXTENSIONS: [Extension; 22] = [
     Extension {
         name: "bloom",
         version: "1.0",
@@ -221,6 +221,13 @@ pub static EXTENSIONS: [Extension; 21] = [
         comment: "functions for tracking last modification time",
         since: Since(9),
         functions: &["moddatetime"],
+        ..Extension::PLAIN
+    },
+    Extension {
+        name: "pg_hint_plan",
+        version: "1.8.0",
+        comment: "optimizer hints for PostgreSQL",
+        since: Since(9),
         ..Extension::PLAIN
     },
     Extension {

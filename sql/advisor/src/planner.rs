@@ -249,7 +249,7 @@ impl Pricer<'_> {
             WriteOp::Delete(delete) => &delete.source,
             WriteOp::Insert(_) | WriteOp::Merge(_) => return Ok(()),
         };
-        if let TargetSource::Keys { access, filter, recheck, is_contested } = source {
+        if let TargetSource::Keys { access, filter, recheck, is_contested, .. } = source {
             let estimate = match *is_contested || self.is_listening {
                 true => self.chosen(&write.table, recheck.as_ref()),
                 false => self.given(&write.table, access, filter.as_ref()),

@@ -3,6 +3,7 @@
 use crate::authorize::authorize;
 use crate::context::BindContext;
 use crate::facts::BindFacts;
+use crate::hinting::make_steerable;
 use crate::query::scalar::variables::enter_routine;
 use crate::query::select::failing_constant::own_clauses;
 use crate::scope::Witnesses;
@@ -11,6 +12,7 @@ use crate::statement::bind_statement;
 use crate::statement::session::is_volatile_query;
 use datum::{ColumnType, Datum, SqlType};
 use expr::{EvalContext, ParamTypes, Resolver};
+use plan::hints::Hints;
 use plan::{DdlPlan, Plan, Planned};
 use sql_error::{SqlError, sqlstate};
 use std::sync::atomic::AtomicBool;
@@ -79,6 +81,9 @@ fn bind_once(
     binder.free_param = free;
     binder.own_clauses = own_clauses(&statement.ast);
     binder.witnesses = witnesses;
+    let hints = statement.hints.as_deref().filter(|_| !context.rights.is_for_stored_text());
+    let hints = hints.map(Hints::parse).filter(|own| !own.list().is_empty());
+    binder.is_hinted = hints.is_some();
     binder.found.ignored.clone_from(&statement.ignored);
     binder.national = national;
     binder.scanned_system_columns.clone_from(system_columns);
@@ -125,6 +130,7 @@ fn bind_once(
     planned.params = params.finish()?;
     planned.cacheable &= !binder.resolver.is_session_dependent();
     planned.is_volatile_query = is_volatile_query(&mut planned.plan);
+    planned.steerable = make_steerable(&mut planned.plan, hints);
     planned.cursor_variable = statement.cursor_variable();
     std::mem::take(&mut binder.found).complete(&mut planned);
     if let Some(as_of) = &statement.as_of {

@@ -14,6 +14,7 @@
 //! definitions/    stored SQL: views, defaults, checks, routine bodies
 //! deparse/        prints a bound tree as SQL
 //! query/          queries, expressions and writes
+//! hinting         names relations for hints and pins
 //! planned         a bound query as a plan
 //! oltp            queries that one table's keys answer
 //! simplify        EXISTS and IN as joins
@@ -41,6 +42,7 @@ mod definitions;
 mod deparse;
 mod facts;
 mod findings;
+mod hinting;
 mod notes;
 mod noting;
 mod oltp;

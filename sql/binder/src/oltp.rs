@@ -30,7 +30,8 @@ pub fn oltp_plan(rel: &Rel, context: &BindContext<'_>) -> Option<OltpPlan> {
     match &bottom.node {
         RelNode::Values { rows } => values_plan(rel, &parts, rows),
         RelNode::Scan { table, sample: None, partitions: None, .. } => {
-            table_plan(rel, &parts, table, context)
+            let plan = table_plan(rel, &parts, table, context)?;
+            Some(OltpPlan { label: bottom.label.clone(), ..plan })
         }
         _ => None,
     }
@@ -138,6 +139,7 @@ fn values_plan(rel: &Rel, parts: &Parts<'_>, rows: &[Vec<Expr>]) -> Option<OltpP
     let project = outputs(parts, rows.first().map_or(0, Vec::len), rel)?;
     let plan = OltpPlan {
         table: None,
+        label: None,
         access: Access::Values(rows.to_vec()),
         columns: Vec::new(),
         filter: parts.filter.cloned(),
@@ -208,6 +210,7 @@ fn table_plan(
     columns.dedup();
     Some(OltpPlan {
         table: Some(table.clone()),
+        label: None,
         access: choice.access,
         columns,
         filter: choice.filter,

@@ -1,6 +1,5 @@
 //! Wraps what has been bound in a [`Planned`].
 
-use crate::context::BindContext;
 use crate::oltp::oltp_plan;
 use crate::simplify::simplify;
 use crate::state::Binder;
@@ -13,7 +12,7 @@ use syntax::Result;
 /// A bound query as a plan: by key where one table and its keys suffice, else relational.
 pub(crate) fn plan_query(binder: &mut Binder<'_>, rel: Rel) -> Result<Planned> {
     let columns = out_columns(&rel);
-    let plan = query_plan(rel, binder.context, binder.resolver.ctx)?;
+    let plan = query_plan(rel, binder)?;
     Ok(select_planned(binder, columns, plan))
 }
 
@@ -47,14 +46,10 @@ pub(crate) fn after_what_comes_first(binder: &mut Binder<'_>, body: Plan) -> Pla
 }
 
 /// By key where one table and its keys suffice, else relational.
-pub(crate) fn query_plan(
-    mut rel: Rel,
-    context: &BindContext<'_>,
-    eval: &EvalContext<'_>,
-) -> Result<Plan> {
-    match oltp_plan(&rel, context) {
+pub(crate) fn query_plan(mut rel: Rel, binder: &Binder<'_>) -> Result<Plan> {
+    match oltp_plan(&rel, binder.context).filter(|own| !binder.is_hinted || own.table.is_none()) {
         Some(oltp) => refuse_order_by_xmin(&mut rel).map(|()| Plan::Oltp(Box::new(oltp))),
-        None => relational_plan(rel, eval),
+        None => relational_plan(rel, binder.resolver.ctx),
     }
 }
 
@@ -91,6 +86,7 @@ pub(crate) fn planned(plan: Plan, tag: Tag) -> Planned {
         is_volatile_query: false,
         variables: Vec::new(),
         cursor_variable: None,
+        steerable: None,
     }
 }
 

@@ -53,6 +53,8 @@ pub(crate) struct Binder<'a> {
     pub next_source: u32,
     /// See `failing_constant::own_clauses`.
     pub own_clauses: [Option<usize>; 2],
+    /// The statement has hints, so it takes no path that bypasses the optimizer.
+    pub is_hinted: bool,
     /// The CTEs met so far that run before the body, for `Plan::WithWrites`.
     pub writes: Vec<(plan::CteId, plan::WithPart)>,
     /// Subqueries that run first, for `Plan::WithValues`, and the number of the next one's value; `None`: none may.
@@ -106,6 +108,7 @@ impl<'a> Binder<'a> {
             locking: None,
             next_source: 0,
             own_clauses: [None; 2],
+            is_hinted: false,
             writes: Vec::new(),
             values: Vec::new(),
             free_param: None,

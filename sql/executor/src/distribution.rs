@@ -36,7 +36,7 @@ fn is_allowed(cost: f64, ctx: &ExecContext) -> bool {
         Distribution::Off => false,
     };
     is_wanted
-        && settings.planner.executor != Executor::Row
+        && ctx.planner().executor != Executor::Row
         && !ctx.calls_routines
         && ctx.txn.summary().is_distributed
         && ctx.host.has_feature(core_domain::Feature::DistributedQueries)

@@ -9,6 +9,7 @@ mod searches;
 use crate::access::implied::as_subnet_test;
 use crate::access::terms::as_pattern;
 use crate::conditions::asserted;
+use crate::guide::{Guide, ScanRule};
 use crate::logical::{Col, Columns, Query, Scan};
 use crate::plain_conditions::{as_range_test, plain};
 use catalog::TableDescriptor;
@@ -17,6 +18,7 @@ use datum::{Datum, SqlType, compare_as};
 use expr::{BoolTest, Comparison, Expr};
 use plan::access::spans::{Fit, fit, texts_starting_with};
 use plan::conditions::reads;
+use plan::hints::Hints;
 use plan::keys::key_column;
 use plan::optimize::Environment;
 use plan::physical::bounded;
@@ -62,6 +64,7 @@ const ITEMS_MAX: usize = 16;
 pub(crate) struct Estimator<'a> {
     pub columns: &'a Columns,
     pub env: Environment<'a>,
+    pub guide: Guide<'a>,
     /// For each of `columns.tables`, fetched when first needed.
     statistics: Vec<OnceCell<Option<Arc<TableStatistics>>>>,
 }
@@ -110,7 +113,16 @@ pub(crate) fn magnitudes(query: &Query, env: Environment<'_>) -> Vec<u8> {
 
 impl<'a> Estimator<'a> {
     pub fn new(columns: &'a Columns, env: Environment<'a>) -> Self {
-        Self { columns, env, statistics: vec![OnceCell::new(); columns.tables.len()] }
+        Self::guided(columns, None, env)
+    }
+
+    pub fn guided(columns: &'a Columns, hints: Option<&'a Hints>, env: Environment<'a>) -> Self {
+        let guide = Guide::new(columns, hints, env.options);
+        Self { columns, env, guide, statistics: vec![OnceCell::new(); columns.tables.len()] }
+    }
+
+    pub fn rule(&self, scan: &Scan) -> ScanRule<'a> {
+        self.guide.scan(scan, self.table(scan))
     }
 
     pub fn table(&self, scan: &Scan) -> &'a Arc<TableDescriptor> {

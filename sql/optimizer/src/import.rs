@@ -47,6 +47,7 @@ pub(crate) fn import(rel: &Rel, joined: &[usize], env: Environment<'_>) -> Resul
         env,
     };
     let root = importer.rel(rel)?;
+    importer.columns.relations.name_copies();
     let (fields, columns, switches) =
         (rel.fields.clone(), importer.columns, importer.decider.into_switches());
     Ok(importer.has_joined_all.then(|| Query {
@@ -87,6 +88,12 @@ impl Importer<'_> {
         let (node, exprs) = match &rel.node {
             RelNode::Scan { table, columns, row_id, sample, partitions } => {
                 let mut scan = self.columns.add_table(table, &rel.fields);
+                self.columns.relations.add(
+                    rel.label.as_ref(),
+                    start,
+                    Some(table),
+                    partitions.as_ref(),
+                );
                 self.decider.requirements.extend(Requirement::of_table(table, start, self.env));
                 let mut hidden = usize::from(*row_id);
                 if let Some(partitions) = partitions {
@@ -255,6 +262,11 @@ impl Importer<'_> {
 
     /// The same for a node without an input, whose expressions are still those of `rel`.
     fn leaf(&mut self, rel: &Rel, node: impl FnOnce(Vec<Col>) -> Logical) -> (Logical, Vec<Expr>) {
+        self.columns.relations.add(rel.label.as_ref(), self.columns.len(), None, None);
+        if rel.fields.is_empty() {
+            // A relation is found by its first column.
+            self.columns.add(Field::new("", SqlType::Bool.into()));
+        }
         let (mut node, exprs) = self.combined(rel, node);
         self.translate_all(node.exprs_mut(), &[]);
         (node, exprs)
@@ -360,6 +372,10 @@ impl Importer<'_> {
         on.extend(filter.into_iter().flat_map(|e| self.conjuncts(e, &exprs)));
         let (left, right) = (left.tree, right.tree);
         let own = left.own.start..right.own.end;
+        let has_condition = !pairs.is_empty() || filter.is_some();
+        if has_condition && matches!(kind, JoinKind::Inner | JoinKind::Left | JoinKind::Right) {
+            self.columns.relations.written_joins.push(own.clone());
+        }
         let (first, second, kind) = match kind {
             JoinKind::Full => return Ok((Logical::FullJoin { left, right, on }, exprs)),
             JoinKind::Inner => (left, right, JoinType::Inner),
@@ -465,6 +481,9 @@ impl Importer<'_> {
         let output = self.rel(right);
         let mut exprs = self.outer.pop().unwrap_or_default();
         let (right, width) = (output?, exprs.len());
+        let relations = &mut self.columns.relations;
+        relations.subqueries.truncate(self.subqueries);
+        relations.subqueries.push(relations.within(&right.tree.own).next());
         self.subqueries += 1;
         if self.joined.contains(&(self.subqueries - 1)) {
             let mut kind = kind.clone();

@@ -7,6 +7,7 @@
 //! Columns are numbered as the tree is imported, inputs first, so the columns that a subtree defines are a range.
 
 use crate::partition_pruning::Pruning;
+use crate::relations::Relations;
 use crate::switches::Switch;
 use catalog::{Oid, TableDescriptor};
 use datum::{ColumnType, SqlType};
@@ -64,6 +65,7 @@ pub(crate) struct Columns {
     pub partitions: HashMap<usize, Arc<PartitionTree>>,
     /// The query has a security barrier, so statistics may hold values that its role must not see.
     pub hides_rows: bool,
+    pub relations: Relations,
 }
 
 pub(crate) struct Tree {

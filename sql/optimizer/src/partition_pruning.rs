@@ -7,7 +7,7 @@
 use catalog::TableDescriptor;
 use expr::Expr;
 use plan::PartitionTree;
-use plan::optimize::Environment;
+use plan::optimize::{Environment, Methods};
 use std::sync::Arc;
 
 pub(crate) struct Pruning {
@@ -42,7 +42,9 @@ impl Pruning {
     }
 
     fn choose(&self, env: Environment<'_>) -> Vec<&Arc<TableDescriptor>> {
-        let mut leaves = self.tree.leaves_for(&self.conjuncts, self.start, &[], env.eval);
+        let prunes = !env.options.disabled.has(Methods::PARTITION_PRUNING);
+        let conjuncts = if prunes { &self.conjuncts[..] } else { &[] };
+        let mut leaves = self.tree.leaves_for(conjuncts, self.start, &[], env.eval);
         leaves.retain(|leaf| env.tables.may_use_partition(self.tree.table.oid, leaf.oid));
         leaves
     }

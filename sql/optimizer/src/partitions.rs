@@ -107,6 +107,7 @@ impl Expander<'_> {
         self.columns.check_size()?;
         let named = [self.columns.fields[scan.cols.start].clone()];
         let own = self.columns.add_table(leaf, &named);
+        self.columns.relations.add_partition(scan.cols.start, own.cols.start);
         Ok(self.located_rows(scan, parent, own))
     }
 

@@ -44,6 +44,7 @@ pub use implication::implies;
 pub use partition_pruning::is_key_part;
 pub use partitions::{PartitionConstraint, PartitionTree, Route};
 pub use rel::again::SourceRows;
+pub use rel::label::Label;
 pub use rel::walk::NODES_PER_OPERATOR;
 pub use rel::{
     AggregateCall, ApplyKind, Cte, CteId, Field, Frame, FrameBound, JoinKind, ProjectItem, Rel,

@@ -3,8 +3,9 @@
 pub use crate::options::{Executor, Methods, Options, VectorIndexes};
 
 use crate::access::Access;
-use crate::hints::Steerable;
+use crate::hints::{Hints, Report, Steerable};
 use crate::physical::{Estimate, Node};
+use crate::rel::label::Label;
 use crate::rel::{Rel, SortKey};
 use catalog::statistics::TableStatistics;
 use catalog::{IndexId, Oid, TableDescriptor};
@@ -21,8 +22,22 @@ pub trait Optimizer: Sync {
     /// 57014 if the statement is cancelled; 54001 if the query grows too large.
     fn optimize(&self, rel: &Rel, env: Environment<'_>) -> Result<Arc<Node>>;
 
-    /// The same, but takes the plan from `plans` if one there fits. `rel` must be the same query at every call with them.
-    fn optimize_cached(&self, rel: &Rel, plans: &Plans, env: Environment<'_>) -> Result<Arc<Node>>;
+    /// The same under `hints`. It takes the plan from `plans` if one there fits. `rel` must be the same query at every call with them.
+    fn optimize_cached(
+        &self,
+        rel: &Rel,
+        plans: &Plans,
+        hints: Option<&Arc<Hints>>,
+        env: Environment<'_>,
+    ) -> Result<(Arc<Node>, Arc<Report>)>;
+
+    /// The cheapest access under `hints` to the rows that an UPDATE or a DELETE changes.
+    fn choose_target(
+        &self,
+        target: Target<'_>,
+        hints: Option<&Arc<Hints>>,
+        env: Environment<'_>,
+    ) -> (Choice, Arc<Report>);
 
     /// The cheapest access for `conjuncts`, which are over the table's row, as `order` is.
     fn choose_access(
@@ -133,6 +148,17 @@ impl std::fmt::Debug for Plans {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Plans")
     }
+}
+
+/// The rows of one table that a statement changes.
+#[derive(Clone, Copy)]
+pub struct Target<'a> {
+    pub table: &'a Arc<TableDescriptor>,
+    pub label: &'a Arc<Label>,
+    /// Over the table's row.
+    pub condition: Option<&'a Expr>,
+    /// They keep the reports of its accesses.
+    pub plans: &'a Plans,
 }
 
 /// How the whole rows of one table are found.

@@ -71,6 +71,10 @@ impl Steering {
         Self { statement, pin, state: Mutex::default() }
     }
 
+    pub fn pin(&self) -> Option<&Arc<Hints>> {
+        self.pin.as_ref()
+    }
+
     /// Whether all its queries must be planned before the first runs, because the pin counts for all of them or none.
     pub fn must_check_pin(&self) -> bool {
         self.pin.is_some() && self.statement.queries > 1

@@ -6,6 +6,7 @@
 //! parse/        the recursive-descent parser
 //! ast/          the syntax tree, and `Statement`
 //! fingerprint   identifies a statement apart from its literals
+//! hint_comment  finds the comment with a statement's hints
 //! lexer/        tokens, on top of sqlparser's tokenizer
 //! variables     the names that a routine declares for its statements
 //! options       clauses that plans hold as they were written
@@ -21,6 +22,7 @@
 pub mod ast;
 mod error;
 mod fingerprint;
+mod hint_comment;
 mod lexer;
 pub mod limits;
 pub mod locks;

@@ -460,7 +460,12 @@ fn substitute(rel: &mut Rel, cte: &Cte) {
             && *id == cte.id
         {
             let fields = std::mem::take(&mut node.fields);
+            let label = node.label.take();
             *node = cte.rel.clone();
+            if let Some(reference) = label {
+                let aliases = || reference.within.iter().chain([&reference.alias]).cloned();
+                node.each_label(|label| label.within.extend(aliases()));
+            }
             node.shift_outer(depth as isize);
             node.fields = fields;
         }

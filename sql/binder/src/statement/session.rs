@@ -130,6 +130,7 @@ fn bind_maintenance(binder: &mut Binder<'_>, stmt: &Stmt) -> Result<Option<Plann
             (UtilityPlan::Analyze { tables, verbose: *verbose }, "ANALYZE")
         }
         Stmt::Checkpoint => (UtilityPlan::Checkpoint, "CHECKPOINT"),
+        Stmt::Load => (UtilityPlan::CreateExtension, "LOAD"),
         Stmt::Cluster(name) => {
             let table = name.as_ref().map(|name| binder.relation(name)).transpose()?;
             (UtilityPlan::Cluster(table.map(|table| Securable::Relation(table.oid()))), "CLUSTER")
@@ -227,6 +228,7 @@ fn bind_explain(
         analyze: words.analyze,
         verbose: words.verbose,
         format: words.format.unwrap_or_default(),
+        query_id: words.query_id,
         ..ExplainOptions::default()
     };
     for (name, value) in &words.options {
@@ -311,6 +313,7 @@ fn explain_option(
         "buffers" => options.buffers = on,
         "settings" => options.settings = on,
         "wal" => options.wal = on,
+        "hints" => options.hints = on,
         "generic_plan" => options.generic = on,
         "memory" | "serialize" => {}
         "format" => {
@@ -372,6 +375,8 @@ fn bind_cursor(
     // Rows are locked one by one, unless that would mean to find more than are wanted, or to call volatile
     // functions for them. Without locks, only the operators can put off every such call.
     let is_relational = if locks.is_some() { limit.is_none() && !is_volatile } else { is_volatile };
+    // That holds whatever its hints are.
+    binder.is_hinted &= locks.is_none();
     let query = match is_relational {
         true => relational_planned(binder, rel)?,
         false => plan_query(binder, rel)?,

@@ -15,6 +15,8 @@ use core_domain::{
 use datum::{Datum, TypeContext};
 use expr::{EvalContext, OwnedContext};
 use plan::CteId;
+use plan::optimize::Options;
+use plan::steering::Steering;
 use settings::Delegate;
 use sql_base::Row;
 use sql_base::limits::{Deadline, Limits};
@@ -80,6 +82,8 @@ pub struct ExecContext {
     pub unseen: Option<Arc<Unseen>>,
     /// If `txn` keeps its snapshot.
     pub displaced: Option<Arc<Displaced>>,
+    /// If the statement has hints, or the optimizer plans some of it.
+    pub steering: Option<Arc<Steering>>,
     /// Under EXPLAIN ANALYZE.
     pub profile: Option<Arc<Profile>>,
     /// Takes the place of the node's cache while `catalog` has hypothetical indexes.
@@ -101,6 +105,12 @@ impl ExecContext {
     pub(crate) fn has_chosen(&self, table: Oid, partition: Oid) -> bool {
         let chosen = self.partitions.as_ref().and_then(|all| all.get(&table));
         chosen.is_none_or(|chosen| chosen.contains(&partition))
+    }
+
+    /// The optimizer's settings, as the statement's hints change them.
+    pub fn planner(&self) -> Options {
+        let options = self.host.effective().planner;
+        self.steering.as_ref().map_or(options, |steering| steering.options(options))
     }
 
     pub(crate) fn vectorized(&self) -> &dyn VectorizedEngine {
@@ -314,6 +324,7 @@ impl ExecContext {
             listed_catalog: self.listed_catalog.clone(),
             unseen: self.unseen.clone(),
             displaced: self.displaced.clone(),
+            steering: self.steering.clone(),
             profile: self.profile.clone(),
             own_codes: self.own_codes.clone(),
             unordered_scans: AtomicU32::new(0),

@@ -94,7 +94,7 @@ impl SharedScan {
 pub fn readers_max(ctx: &ExecContext) -> usize {
     static CORES: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
-    CORES.max(2).min(ctx.host.effective().planner.parallel_workers.saturating_add(1))
+    CORES.max(2).min(ctx.planner().parallel_workers.saturating_add(1))
 }
 
 /// Adjacent spans that make up `span`, enough of them to keep so many `readers` busy.

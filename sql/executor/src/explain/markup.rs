@@ -106,6 +106,7 @@ impl Document for Xml {
         let tag = tag(name.unwrap_or(match self.open.len() {
             0 => "explain",
             1 => "Query",
+            _ if self.open.last().is_some_and(|list| list == "Unused-Hints") => "Unused-Hint",
             _ => "Plan",
         }));
         let namespace = " xmlns=\"http://www.postgresql.org/2009/explain\"";

@@ -6,6 +6,7 @@
 //! scans.rs      reads of tables, with their index conditions
 //! joins.rs      joins and subqueries
 //! exchanges.rs  distributed plans
+//! hints.rs      what became of hints and pins
 //! calls.rs      the text of aggregate calls, window calls and sort keys
 //! entry.rs      `Entry`: one node of the output, in no particular format
 //! output.rs     the TEXT and JSON formats
@@ -18,6 +19,7 @@
 mod calls;
 mod entry;
 mod exchanges;
+mod hints;
 mod joins;
 mod markup;
 mod operators;
@@ -33,8 +35,10 @@ use crate::write::provisional::begins_hints;
 use catalog::Catalog;
 use core_domain::{ConsistencyLevel, Guarantee, Key, NodeId, RoundTrips, Span};
 use entry::{Entry, Relationship};
+use hints::Remarks;
 use operators::Describer;
 use output::Report;
+use plan::steering::Steering;
 use plan::{DdlPlan, ExplainOptions, ExplainPlan, Plan, Planned, RelationUse, Tag};
 use sql_error::SqlResult;
 use statement::Part;
@@ -61,11 +65,13 @@ pub async fn execute(
 /// The same for a statement that is bound on `catalog`, which has hypothetical indexes. It runs nothing, whatever its options are.
 pub async fn assuming(
     plan: &ExplainPlan,
-    uses: &[RelationUse],
+    whole: &Planned,
     catalog: Arc<Catalog>,
     ctx: &ExecContext,
 ) -> SqlResult<Vec<String>> {
-    let ctx = Arc::new(ctx.assuming(catalog));
+    let pin = ctx.steering.as_ref().and_then(|steering| steering.pin().cloned());
+    let steering = whole.steerable.clone().map(|own| Arc::new(Steering::new(own, pin)));
+    let (ctx, uses) = (Arc::new(ExecContext { steering, ..ctx.assuming(catalog) }), &whole.uses);
     Ok(lines(&estimate(&plan.plan, query_of(plan), uses, plan.options, &ctx).await?, plan.options))
 }
 
@@ -95,6 +101,12 @@ pub async fn fill_table(
     Ok(lines(&report, options))
 }
 
+/// Plans each query of a statement, so that a pin that does not fit one of them is skipped for all.
+pub fn check_pin(plan: &Plan, ctx: &ExecContext) {
+    // The execution meets an error again, where it can report it.
+    let _ = Part::of(plan.innermost(), ctx);
+}
+
 /// One thing that a schema change does to a relation.
 pub struct Action {
     /// `Rewrite`, `Lock`.
@@ -113,7 +125,8 @@ pub fn schema_change(mode: &str, actions: Vec<Action>, options: ExplainOptions) 
         root = root.child(Relationship::Member, entry);
     }
     let guarantee = Guarantee::default();
-    lines(&Report { root, guarantee, planning: Duration::ZERO, execution: None }, options)
+    let remarks = Remarks::default();
+    lines(&Report { root, guarantee, remarks, planning: Duration::ZERO, execution: None }, options)
 }
 
 /// `query`: the part of `statement` that has a plan to show.
@@ -135,7 +148,7 @@ async fn estimate(
     let mut describer = Describer::new(ctx, None, options.verbose);
     describer.placed = placed;
     let root = describer.part(&part)?;
-    Ok(Report { root, guarantee, planning, execution: None })
+    Ok(Report { root, guarantee, remarks: Remarks::of(options, ctx), planning, execution: None })
 }
 
 fn lines(report: &Report, options: ExplainOptions) -> Vec<String> {
@@ -195,6 +208,7 @@ async fn analyze(
             round_trips: RoundTrips::current(),
             ..ctx.txn.statement().guarantee
         },
+        remarks: Remarks::of(options, &ctx),
         planning,
         execution,
     })

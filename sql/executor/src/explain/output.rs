@@ -1,6 +1,7 @@
 //! The TEXT and JSON formats, laid out as PostgreSQL's.
 
 use super::entry::{Child, Entry, Run, Value, conjunction, with_stack};
+use super::hints::Remarks;
 use crate::profile::Actual;
 use core_domain::Guarantee;
 use plan::ExplainOptions;
@@ -12,6 +13,7 @@ const INDENT_MAX: usize = 600;
 pub(super) struct Report {
     pub root: Entry,
     pub guarantee: Guarantee,
+    pub remarks: Remarks,
     pub planning: Duration,
     /// `None` without ANALYZE.
     pub execution: Option<Duration>,
@@ -20,6 +22,7 @@ pub(super) struct Report {
 pub(super) fn text(report: &Report, options: ExplainOptions) -> Vec<String> {
     let mut lines = Vec::new();
     text_entry(&report.root, None, options, &mut lines);
+    lines.extend(report.remarks.lines());
     lines.push(format!("Guarantee: {}", report.guarantee));
     for (name, time) in summary(report, options) {
         lines.push(format!("{name}: {time} ms"));
@@ -51,6 +54,7 @@ pub(super) fn document(report: &Report, options: ExplainOptions, mut out: impl D
     out.open(Some("Plan"), Shape::Group);
     properties(&report.root, None, options, &mut out);
     out.close(Shape::Group);
+    remarks(&report.remarks, &mut out);
     out.string("Guarantee", &report.guarantee.to_string());
     for (name, time) in summary(report, options) {
         out.raw(name, &time);
@@ -58,6 +62,24 @@ pub(super) fn document(report: &Report, options: ExplainOptions, mut out: impl D
     out.close(Shape::Group);
     out.close(Shape::List);
     out.finish()
+}
+
+fn remarks(remarks: &Remarks, out: &mut impl Document) {
+    if !remarks.used.is_empty() {
+        out.strings("Used Hints", &remarks.used);
+    }
+    if !remarks.unused.is_empty() {
+        out.open(Some("Unused Hints"), Shape::List);
+        for (hint, reason) in &remarks.unused {
+            out.open(None, Shape::Group);
+            out.string("Hint", hint);
+            out.string("Reason", reason);
+            out.close(Shape::Group);
+        }
+        out.close(Shape::List);
+    }
+    remarks.texts.iter().for_each(|(name, text)| out.string(name, text));
+    remarks.numbers.iter().for_each(|(name, number)| out.raw(name, &number.to_string()));
 }
 
 /// `arrow`: the column of the `->` before the title; `None` for the root.

@@ -56,6 +56,11 @@ impl Describer<'_> {
                 let range = KeyRange { prefix, ..KeyRange::all(ROWS_INDEX) };
                 index_scan(table, &range, false, &on).condition("Index Cond", &conditions(&range))
             }
+            Access::Union(ranges) if let [range] = &ranges[..] => {
+                let index = bitmap_index_scan(table, range.index, &conditions(range));
+                Entry::titled("Bitmap Heap Scan", format!("Bitmap Heap Scan on {on}"))
+                    .child(Relationship::Outer, index)
+            }
             Access::Union(ranges) => {
                 let union = ranges.iter().fold(Entry::new("BitmapOr"), |union, range| {
                     let member = bitmap_index_scan(table, range.index, &conditions(range));

@@ -83,7 +83,7 @@ impl Aggregate {
     /// All groups; none if DataFusion has taken over.
     async fn read_all(&mut self, context: &QueryContext) -> SqlResult<Vec<Row>> {
         let mut held = Held::default();
-        let is_row_only = || context.exec.host.effective().planner.executor == Executor::Row;
+        let is_row_only = || context.exec.planner().executor == Executor::Row;
         // The states of a user-defined aggregate cannot be merged after a spill.
         let can_spill = self.groups.plan.calls.iter().all(|call| call.function.routine.is_none());
         let may_hand_over = can_spill && !self.groups.plan.groups.is_empty() && !is_row_only();

@@ -91,9 +91,7 @@ impl Held {
             self.kept.bytes(self.bytes - std::mem::replace(&mut self.counted, self.bytes));
         let bytes_max = IN_MEMORY_BYTES_MAX.min(memory::budget() / IN_MEMORY_SHARE);
         let is_large = self.rows.len() > IN_MEMORY_ROWS_MAX || self.bytes > bytes_max;
-        if (is_large || counted.is_err())
-            && context.exec.host.effective().planner.executor != Executor::Row
-        {
+        if (is_large || counted.is_err()) && context.exec.planner().executor != Executor::Row {
             return Ok(true);
         }
         counted.map(|()| false)

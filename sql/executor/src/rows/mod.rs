@@ -57,7 +57,7 @@ pub use answer::Answer;
 pub use group_state::{CallShape, GroupState, shape_of};
 pub(crate) use keys::compare_keys;
 pub use keys::sort_key;
-pub(crate) use planning::{choose_access, plan_once};
+pub(crate) use planning::choose_target;
 pub use planning::{plan, planner_options, table_plan};
 pub use read::{Reader, Use};
 pub use streaming::counts;
@@ -148,7 +148,7 @@ async fn start(node: &Arc<Node>, ctx: &Arc<ExecContext>, wanted: usize) -> SqlRe
 /// # Errors
 /// As [`execute`].
 pub async fn collect(rel: &Rel, context: &QueryContext) -> SqlResult<Vec<Row>> {
-    let node = plan_once(rel, &context.exec)?;
+    let node = planning::plan_once(rel, &context.exec)?;
     Input::open(&node, Demand::All).collect(context, &Kept::new()).await
 }
 

@@ -1,4 +1,4 @@
-//! The optimizer's view of a running statement: statistics, parameter values and settings.
+//! The optimizer's view of a running statement: statistics, parameter values, settings and hints.
 
 use crate::execution::{ExecContext, Shared};
 use crate::vector_index;
@@ -6,9 +6,10 @@ use catalog::statistics::TableStatistics;
 use catalog::{IndexId, Oid, TableDescriptor};
 use expr::Expr;
 use plan::optimize::{
-    Choice, Environment, Executor, Optimizer, Options, Plans, Tables, VectorIndexes,
+    Choice, Environment, Executor, Optimizer, Options, Plans, Tables, Target, VectorIndexes,
 };
 use plan::physical::{Division, Node, Op, Read};
+use plan::steering::steered;
 use plan::{Access, Field, Rel};
 use settings::{ColumnCacheMode, Effective};
 use sql_base::memory;
@@ -63,12 +64,16 @@ pub fn planner_options(effective: &Effective, shared: &Shared) -> Options {
     options
 }
 
+fn session_options(ctx: &ExecContext) -> Options {
+    planner_options(&ctx.host.effective(), ctx.host.shared())
+}
+
 fn in_environment<T>(
     ctx: &ExecContext,
+    mut options: Options,
     work: impl FnOnce(&dyn Optimizer, Environment<'_>) -> T,
 ) -> T {
     let _span = telemetry::trace::span("optimize");
-    let mut options = planner_options(&ctx.host.effective(), ctx.host.shared());
     if ctx.calls_routines {
         // Routines run one at a time, and no other task may read meanwhile.
         (options.executor, options.parallel_workers) = (Executor::Row, 0);
@@ -79,41 +84,48 @@ fn in_environment<T>(
     work(ctx.host.shared().optimizer, Environment { tables: ctx, eval: &ctx.eval(), options })
 }
 
+/// Every query that is planned with its statement comes through here, and so meets its hints or its pin. No hint undoes what `adjust`
+/// does to the settings.
+fn plan_steered(
+    rel: &Rel,
+    plans: &Plans,
+    ctx: &ExecContext,
+    adjust: impl Fn(Options) -> Options,
+) -> SqlResult<Arc<Node>> {
+    steered(ctx.steering.as_deref(), plans, session_options(ctx), |hints, options| {
+        in_environment(ctx, adjust(options), |optimizer, env| {
+            optimizer.optimize_cached(rel, plans, hints, env)
+        })
+    })
+}
+
 /// The plan of a statement's query for this execution, from `plans` if it has one.
 pub fn plan(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    in_environment(ctx, |optimizer, env| optimizer.optimize_cached(rel, plans, env))
+    plan_steered(rel, plans, ctx, |options| options)
 }
 
 /// The same for a query that is fetched in parts. DataFusion cannot go on reading under a later statement.
 pub(super) fn plan_for_rows(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    in_environment(ctx, |optimizer, env| {
-        let options = Options { executor: Executor::Row, ..env.options };
-        optimizer.optimize_cached(rel, plans, Environment { options, ..env })
-    })
+    plan_steered(rel, plans, ctx, |options| Options { executor: Executor::Row, ..options })
 }
 
 /// The same for a cursor, which may be closed early.
 pub(super) fn plan_for_cursor(rel: &Rel, plans: &Plans, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    in_environment(ctx, |optimizer, env| {
-        let fetched_millionths = Some(ctx.host.effective().cursor_millionths);
-        let options = Options { fetched_millionths, ..env.options };
-        optimizer.optimize_cached(rel, plans, Environment { options, ..env })
-    })
+    let fetched_millionths = Some(ctx.host.effective().cursor_millionths);
+    plan_steered(rel, plans, ctx, |options| Options { fetched_millionths, ..options })
 }
 
-pub(crate) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
-    in_environment(ctx, |optimizer, env| optimizer.optimize(rel, env))
+/// For a query that is made while its statement runs, such as the recheck of a changed row.
+pub(super) fn plan_once(rel: &Rel, ctx: &ExecContext) -> SqlResult<Arc<Node>> {
+    in_environment(ctx, session_options(ctx), |optimizer, env| optimizer.optimize(rel, env))
 }
 
-/// The cheapest way to the rows for which `condition` holds.
-pub(crate) fn choose_access(
-    table: &Arc<TableDescriptor>,
-    condition: Option<&Expr>,
-    ctx: &ExecContext,
-) -> Choice {
-    in_environment(ctx, |optimizer, env| {
-        let conjuncts = condition.map(|own| optimizer.decided(table, own, env)).unwrap_or_default();
-        optimizer.choose_access(table, conjuncts, &[], env)
+/// The cheapest way to the rows that a statement changes.
+pub(crate) fn choose_target(target: Target<'_>, ctx: &ExecContext) -> SqlResult<Choice> {
+    steered(ctx.steering.as_deref(), target.plans, session_options(ctx), |hints, options| {
+        Ok(in_environment(ctx, options, |optimizer, env| {
+            optimizer.choose_target(target, hints, env)
+        }))
     })
 }
 
@@ -124,8 +136,9 @@ pub fn table_plan(
     filter: Option<&Expr>,
     ctx: &ExecContext,
 ) -> Arc<Node> {
-    let estimate =
-        in_environment(ctx, |optimizer, env| optimizer.estimate_access(table, access, filter, env));
+    let estimate = in_environment(ctx, session_options(ctx), |optimizer, env| {
+        optimizer.estimate_access(table, access, filter, env)
+    });
     let fields =
         table.columns.iter().map(|column| Field::new(&column.name, column.ty.clone())).collect();
     let columns = (0..table.columns.len()).collect();

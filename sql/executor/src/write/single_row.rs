@@ -87,7 +87,12 @@ impl SingleRow {
 
     fn of_query(plan: &OltpPlan) -> Option<Self> {
         let OltpPlan {
-            access: Access::PkGet { key }, filter: None, limit: None, offset: None, ..
+            label: _,
+            access: Access::PkGet { key },
+            filter: None,
+            limit: None,
+            offset: None,
+            ..
         } = plan
         else {
             return None;
@@ -112,9 +117,12 @@ impl SingleRow {
         }
         let WritePlan { table, op, checks, returning, .. } = plan;
         let key_of = |source: &TargetSource| match source {
-            TargetSource::Keys { access: Access::PkGet { key }, filter: None, .. } => {
-                PointKey::of(key)
-            }
+            TargetSource::Keys {
+                access: Access::PkGet { key },
+                filter: None,
+                is_contested: false,
+                ..
+            } => PointKey::of(key),
             _ => None,
         };
         let action = match op {

@@ -29,7 +29,7 @@ use core_domain::hash::{HashMap, HashSet};
 use core_domain::{Key, KvError, KvResult, LockMode, LockedValue, ReadAt, Unlock};
 use datum::Datum;
 use expr::{Expr, Needs};
-use plan::optimize::Plans;
+use plan::optimize::{self, Plans};
 use plan::{Access, MergeAction, Rel, SourceId, SourceRows, TargetSource, WriteOp, WritePlan};
 use sql_base::Row;
 use sql_base::memory::{Kept, row_bytes};
@@ -203,13 +203,16 @@ pub(crate) fn access_of<'p>(
     source: &'p TargetSource,
     ctx: &ExecContext,
 ) -> SqlResult<Option<(Cow<'p, Access>, Option<Cow<'p, Expr>>)>> {
-    let TargetSource::Keys { access, filter, recheck, is_contested } = source else {
+    let TargetSource::Keys { access, filter, recheck, is_contested, label, plans } = source else {
         return Ok(None);
     };
     if !is_contested {
         return Ok(Some((Cow::Borrowed(access), filter.as_ref().map(Cow::Borrowed))));
     }
-    let choice = rows::choose_access(table, recheck.as_ref(), ctx);
+    let choice = rows::choose_target(
+        optimize::Target { table, label, condition: recheck.as_ref(), plans },
+        ctx,
+    )?;
     Ok(Some((Cow::Owned(choice.access), choice.filter.map(Cow::Owned))))
 }
 
@@ -347,7 +350,8 @@ impl Targets<'_> {
         let is_wider = displaced.is_some() || self.key_changes.is_some();
         let wider = is_wider.then(|| rel.with_target_row(self.code.width()));
         let node = match &wider {
-            Some(wider) => rows::plan_once(wider, &self.ctx)?,
+            // A copy of `plans` has none, but knows the hints.
+            Some(wider) => rows::plan(wider, &plans.clone(), &self.ctx)?,
             None => rows::plan(rel, plans, &self.ctx)?,
         };
         let mut stream = rows::stream(&node, &self.ctx).await?;

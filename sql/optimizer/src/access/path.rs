@@ -64,6 +64,11 @@ impl Path {
         }
     }
 
+    /// Whether it is a skip scan.
+    pub fn skips(&self) -> bool {
+        matches!(&self.access, Access::Index { range, .. } if matches!(range.prefix[..], [KeyPart::Skip(_), ..]))
+    }
+
     /// As one branch of a union.
     pub fn into_range(self) -> Option<KeyRange> {
         match self.access {

@@ -3,16 +3,21 @@
 use super::keyed::Driver;
 use crate::access::terms::FOREIGN;
 use crate::cost::{self, Wanted};
+use crate::decisions::{self, Decision, Decisions, Way};
 use crate::estimate::Estimator;
+use crate::guide::Penalty;
 use crate::logical::{Col, Output, Query, Scan};
 use crate::read::Best;
 use datum::SqlType;
 use expr::Expr;
-use plan::optimize::{Environment, Executor, Options};
+use plan::conditions::reads;
+use plan::hints::{Feature, Hints};
+use plan::optimize::{Environment, Executor};
 use plan::physical::{Division, Estimate, Node, Op, Read, WithQuery};
 use plan::{Access, CteId, Field, Subqueries};
 use sql_error::{SqlError, sqlstate};
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use syntax::Result;
 
@@ -36,6 +41,7 @@ pub(super) struct Built {
 
 pub(super) struct Builder<'a> {
     pub estimator: Estimator<'a>,
+    pub decisions: Decisions,
     /// The estimated rows of WITH queries.
     pub with_rows: HashMap<CteId, f64>,
     /// How many subqueries and recursive terms lie around what is being built: it may run many times.
@@ -55,7 +61,7 @@ pub(super) struct Builder<'a> {
     /// Counts the locks alone.
     pub locks: usize,
     /// The estimated cost of the scans of inverted and vector indexes so far, which threads cannot share.
-    search_cost: f64,
+    pub search_cost: f64,
     /// One for each subquery around, the nearest last.
     frames: Vec<Frame>,
     /// Subplans within loops that run only once, each with the cost that its references leave out.
@@ -73,19 +79,37 @@ struct Frame {
     references: usize,
 }
 
-pub(crate) fn build(query: &Query, env: Environment<'_>) -> Result<Arc<Node>> {
-    let whole = build_for(query, env, Wanted::default())?;
-    let fetched =
-        env.options.fetched_millionths.map(|share| whole.estimate.rows * f64::from(share) / 1e6);
-    match fetched.map(|rows| rows.max(CURSOR_ROWS_MIN)).filter(|rows| *rows < whole.estimate.rows) {
-        Some(rows) => build_for(query, env, Wanted::reading(rows)),
+/// A whole plan.
+pub(crate) struct Finished {
+    pub root: Arc<Node>,
+    /// `root` without the subplans that run once. `decisions` lead to those.
+    pub body: Arc<Node>,
+    pub decisions: Decisions,
+}
+
+pub(crate) fn build(
+    query: &Query,
+    hints: Option<&Hints>,
+    env: Environment<'_>,
+) -> Result<Finished> {
+    let whole = build_for(query, hints, env, Wanted::default())?;
+    let all_rows = whole.root.estimate.rows;
+    let fetched = env.options.fetched_millionths.map(|share| all_rows * f64::from(share) / 1e6);
+    match fetched.map(|rows| rows.max(CURSOR_ROWS_MIN)).filter(|rows| *rows < all_rows) {
+        Some(rows) => build_for(query, hints, env, Wanted::reading(rows)),
         None => Ok(whole),
     }
 }
 
-fn build_for(query: &Query, env: Environment<'_>, wanted: Wanted<'_>) -> Result<Arc<Node>> {
+fn build_for(
+    query: &Query,
+    hints: Option<&Hints>,
+    env: Environment<'_>,
+    wanted: Wanted<'_>,
+) -> Result<Finished> {
     let mut builder = Builder {
-        estimator: Estimator::new(&query.columns, env),
+        estimator: Estimator::guided(&query.columns, hints, env),
+        decisions: Decisions::default(),
         with_rows: HashMap::from([(Subqueries::INPUT, 1.0)]),
         loops: 0,
         runs: 1.0,
@@ -101,7 +125,8 @@ fn build_for(query: &Query, env: Environment<'_>, wanted: Wanted<'_>) -> Result<
         positions: vec![0; query.columns.len()],
         lost: None,
     };
-    let mut root = builder.output(&query.root, query.fields.clone(), wanted)?;
+    let body = builder.output(&query.root, query.fields.clone(), wanted)?;
+    let mut root = body.clone();
     let (queries, costs): (Vec<_>, Vec<f64>) =
         referenced(builder.hoisted, &root).into_iter().unzip();
     if !queries.is_empty() {
@@ -114,7 +139,7 @@ fn build_for(query: &Query, env: Environment<'_>, wanted: Wanted<'_>) -> Result<
             sqlstate::INTERNAL_ERROR,
             format!("the planner has lost column {col}"),
         )),
-        None => Ok(root),
+        None => Ok(Finished { root, body, decisions: builder.decisions }),
     }
 }
 
@@ -252,9 +277,11 @@ impl Builder<'_> {
         // The binder numbers WITH queries from below.
         let id = CteId(u32::MAX - self.hoisted.len() as u32);
         let (name, fields) = (format!("once_{}", self.hoisted.len() + 1), node.fields.clone());
-        self.hoisted
-            .push((WithQuery { id, name: name.clone(), node, is_read_in_part: true }, cost));
-        Arc::new(Node { op: Op::WithRef { id, name, keys }, fields, estimate })
+        let op = Op::WithRef { id, name: name.clone(), keys };
+        let reference = Arc::new(Node { op, fields, estimate });
+        self.decisions.note(&reference, Decision::Kept(node.clone()));
+        self.hoisted.push((WithQuery { id, name, node, is_read_in_part: true }, cost));
+        reference
     }
 
     /// A tree with its select list as the columns.
@@ -329,20 +356,12 @@ impl Builder<'_> {
             && wanted.takes_all()
     }
 
-    /// Whether a sort or aggregate should have several threads compute `input`.
-    pub fn is_parallel(&self, input: Estimate) -> bool {
-        let options @ Options { executor, .. } = self.estimator.env.options;
-        // Volatile functions are called, and rows are locked, in one order.
-        executor != Executor::Row
-            && (self.volatile, self.locks) == (0, 0)
-            && options
-                .parallel_cost()
-                .is_some_and(|cost| (input.total - self.search_cost).max(0.0) >= cost as f64)
-    }
-
     /// `left`: the layout of a lookup join's left rows.
     pub fn read(&mut self, scan: &Scan, best: Best, left: &[Col]) -> Built {
         let mut filter = best.filter(scan);
+        let table = self.estimator.table(scan).clone();
+        let way =
+            Way::of(&self.estimator.guide, (scan, &table), &best.path.access, best.path.sorted);
         let mut access = best.path.access;
         if matches!(access, Access::Inverted(_) | Access::Nearest(_)) {
             self.search_cost += best.estimate.total;
@@ -355,23 +374,51 @@ impl Builder<'_> {
             filter.map_columns(&|col| col.checked_sub(FOREIGN).unwrap_or(start + col));
             self.place([filter], &scan.cols.clone().collect::<Vec<Col>>());
         }
-        let table = self.estimator.table(scan).clone();
         let alias = self.estimator.columns.fields[scan.cols.start].qualifier.clone();
         let layout = scan.output.iter().map(|ordinal| scan.cols.start + ordinal).collect();
         let (columns, keeps_order) = (scan.output.clone(), best.path.sorted > 0);
         let division = Division::Whole;
-        let read = Read { table, alias, access, filter, columns, keeps_order, division };
-        Built {
-            sorted: best.path.sorted,
-            ..self.node(Op::Read(Arc::new(read)), layout, best.estimate)
+        let is_correlated = |own: &Expr| reads(own, |col| !scan.cols.contains(&col));
+        let may_be_hashed = access.is_whole_table() && scan.conjuncts.iter().any(is_correlated);
+        let read =
+            Read { table: table.clone(), alias, access, filter, columns, keeps_order, division };
+        let built = self.node(Op::Read(Arc::new(read)), layout, best.estimate);
+        self.decisions.note(&built.node, Decision::Penalty(best.penalty));
+        if let Some(relation) = self.estimator.guide.relations.at(scan.cols.start) {
+            let table_rows = self.estimator.table_rows(scan.table);
+            let read = decisions::Read { relation, table, table_rows, way };
+            self.decisions.note(&built.node, Decision::Read(read));
+        }
+        if may_be_hashed {
+            self.note_feature(&built.node, &scan.cols, Feature::TransientIndex, false);
+        }
+        Built { sorted: best.path.sorted, ..built }
+    }
+
+    /// The operator `node` could have `feature` for the subtree that defines `cols`, and has it or not.
+    pub fn note_feature(
+        &mut self,
+        node: &Arc<Node>,
+        cols: &Range<Col>,
+        feature: Feature,
+        is_on: bool,
+    ) {
+        if let Some(relation) = self.estimator.guide.relations.first(cols) {
+            self.decisions.note(node, Decision::Feature(relation, feature, is_on));
+        }
+    }
+
+    pub fn penalty(&self, built: &Built) -> Penalty {
+        match self.estimator.guide.is_active() {
+            true => self.decisions.penalty(&built.node),
+            false => Penalty::default(),
         }
     }
 
     /// Tests `conjuncts` on the rows of `input`, of which the share `selectivity` passes.
     pub fn filter(&mut self, input: Built, conjuncts: Vec<Expr>, selectivity: f64) -> Built {
         let is_constant = |conjunct: &Expr| {
-            !conjunct.is_volatile()
-                && !plan::conditions::reads(conjunct, |col| input.layout.contains(&col))
+            !conjunct.is_volatile() && !reads(conjunct, |col| input.layout.contains(&col))
         };
         let (constant, others): (Vec<Expr>, Vec<Expr>) =
             conjuncts.into_iter().partition(is_constant);

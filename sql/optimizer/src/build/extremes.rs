@@ -3,6 +3,7 @@
 use super::builder::{Builder, Built};
 use super::union::Union;
 use crate::cost::Wanted;
+use crate::guide::Penalty;
 use crate::logical::{Col, Logical, Output, Scan, Tree};
 use crate::read;
 use datum::{Datum, SqlType};
@@ -58,7 +59,8 @@ impl Builder<'_> {
             reads.push((own, best));
         }
         let cost: f64 = reads.iter().map(|(_, best)| best.estimate.until(1.0)).sum();
-        if cost > self.cost_of_all_rows(scan) {
+        let penalty = reads.iter().map(|(_, best)| best.penalty).max().unwrap_or_default();
+        if (penalty, cost) > self.cost_of_all_rows(scan) {
             return None;
         }
         Some(reads.into_iter().map(|(scan, best)| self.read(&scan, best, &[])).collect())
@@ -85,12 +87,15 @@ impl Builder<'_> {
             }
         }
         let cost: f64 = ordered.iter().map(|built| built.estimate().until(1.0)).sum();
-        let whole: f64 = union.scans().map(|(_, scan)| self.cost_of_all_rows(scan)).sum();
-        Ok((cost <= whole).then_some(ordered))
+        let penalty = ordered.iter().map(|built| self.penalty(built)).max().unwrap_or_default();
+        let arms = union.scans().map(|(_, scan)| self.cost_of_all_rows(scan));
+        let whole = arms.fold((Penalty::default(), 0.0), |sum, own| (sum.0 + own.0, sum.1 + own.1));
+        Ok(((penalty, cost) <= whole).then_some(ordered))
     }
 
-    fn cost_of_all_rows(&self, scan: &Scan) -> f64 {
-        read::best(&self.estimator, &read::Request::new(scan, Wanted::default())).estimate.total
+    fn cost_of_all_rows(&self, scan: &Scan) -> (Penalty, f64) {
+        let best = read::best(&self.estimator, &read::Request::new(scan, Wanted::default()));
+        (best.penalty, best.estimate.total)
     }
 }
 

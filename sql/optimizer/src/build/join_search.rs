@@ -7,6 +7,9 @@
 //!
 //! A member is added without a condition only if no member with one can be. If the result is costly, a second search also joins two
 //! plans of several members each, which gives bushy trees.
+//!
+//! Under hints and settings, "cheapest" means the least penalty, and then the least cost. A given order admits only some sets, and
+//! allows joins without a condition. If no plan has that order, the search runs again without it.
 
 use super::builder::Built;
 use super::keyed::Keyed;
@@ -15,6 +18,7 @@ use super::union::Union;
 use crate::conditions::{equal_dates, split_sides};
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
+use crate::guide::{JoinRules, Penalty, Set};
 use crate::logical::{Col, Joins, Scan};
 use crate::read;
 use crate::rewrite::join_graph::{classes, equal_columns};
@@ -22,15 +26,14 @@ use datum::SqlType;
 use expr::work::STEP;
 use expr::{Comparison, Expr};
 use plan::conditions::reads;
+use plan::hints::Feature;
 use plan::keys::key_column;
+use plan::optimize::Methods;
 use plan::physical::{Estimate, JoinMethod, JoinType, Node, Op, bounded};
-use sql_error::sqlstate;
+use sql_error::SqlError;
 use std::collections::HashMap;
 use std::rc::Rc;
 use syntax::Result;
-
-/// Members by their bits.
-pub(super) type Set = u32;
 
 /// Up to this many members, every connected set is tried.
 const EXHAUSTIVE_MEMBERS_MAX: usize = 8;
@@ -53,8 +56,9 @@ pub(super) struct Ways<'j> {
     pub source: Source<'j>,
     /// Of reading all of it.
     pub estimate: Estimate,
+    pub penalty: Penalty,
     /// Of a union: in the wanted order.
-    pub ordered: Option<Built>,
+    pub ordered: Option<(Built, Penalty)>,
     /// Of a subplan: by the conditions of its join.
     pub keyed: Option<Keyed>,
 }
@@ -80,6 +84,8 @@ struct Predicate<'j> {
 pub(super) struct Candidate {
     set: Set,
     estimate: Estimate,
+    /// Without that of a sort above.
+    penalty: Penalty,
     pub first: usize,
     /// The first member is read in the wanted order, so many keys of it, in runs of so many rows.
     pub sorted: usize,
@@ -92,6 +98,8 @@ pub(super) struct Candidate {
 pub(super) struct Step {
     pub side: Side,
     pub method: JoinMethod,
+    /// It tries each pair of rows, although it has equalities to hash.
+    pub avoids_hashing: bool,
     pub estimate: Estimate,
 }
 
@@ -113,6 +121,7 @@ struct Keys {
 
 pub(super) struct Search<'j> {
     pub joins: &'j Joins,
+    pub rules: JoinRules,
     inputs: Vec<Input<'j>>,
     predicates: Vec<Predicate<'j>>,
     pub wanted: Wanted<'j>,
@@ -121,7 +130,7 @@ pub(super) struct Search<'j> {
     /// Large hash joins will run on DataFusion.
     is_vectorized: bool,
     /// By member and predicates: the cost of one lookup, if an index answers it.
-    lookups: HashMap<(usize, Vec<usize>), Option<Estimate>>,
+    lookups: HashMap<(usize, Vec<usize>), Option<(Estimate, Penalty)>>,
 }
 
 /// The predicates that become due in a join, by number.
@@ -155,6 +164,7 @@ impl<'j> Search<'j> {
     pub fn new(
         joins: &'j Joins,
         ways: Vec<Ways<'j>>,
+        rules: JoinRules,
         wanted: Wanted<'j>,
         is_vectorized: bool,
     ) -> Self {
@@ -167,6 +177,7 @@ impl<'j> Search<'j> {
         let inputs = ways.into_iter().enumerate().map(input).collect();
         Self {
             joins,
+            rules,
             inputs,
             predicates,
             wanted,
@@ -187,15 +198,28 @@ impl<'j> Search<'j> {
     }
 
     pub fn run(&mut self, estimator: &Estimator<'_>) -> Result<Rc<Candidate>> {
+        if self.rules.has_order() {
+            match self.search(estimator, true)? {
+                Some(ordered) => return Ok(ordered),
+                None => self.rules.forget_order(),
+            }
+        }
         let deep = self.search(estimator, false)?;
-        if self.inputs.len() < 4 || self.price(&deep) < BUSHY_COST_MIN {
+        let deep =
+            deep.ok_or_else(|| SqlError::internal("the planner has found no order of joins"))?;
+        let rank = self.rank(estimator, &deep);
+        if self.inputs.len() < 4 || rank < (Penalty::default(), BUSHY_COST_MIN) {
             return Ok(deep);
         }
         let bushy = self.search(estimator, true)?;
-        Ok(if self.price(&bushy) < self.price(&deep) { bushy } else { deep })
+        Ok(bushy.filter(|bushy| self.rank(estimator, bushy) < rank).unwrap_or(deep))
     }
 
-    fn search(&mut self, estimator: &Estimator<'_>, is_bushy: bool) -> Result<Rc<Candidate>> {
+    fn search(
+        &mut self,
+        estimator: &Estimator<'_>,
+        is_bushy: bool,
+    ) -> Result<Option<Rc<Candidate>>> {
         let count = self.inputs.len();
         // By their number of joins.
         let mut levels: Vec<Vec<Rc<Candidate>>> =
@@ -211,18 +235,17 @@ impl<'j> Search<'j> {
                         0 => Vec::from_iter(self.addable(left.set).into_iter().map(Side::Member)),
                         others => self.joinable(left, &levels[others]),
                     };
-                    sides.iter().for_each(|side| next.extend(self.extend(estimator, left, side)));
+                    for side in &sides {
+                        if self.rules.admits(left.set | side.set()) {
+                            next.extend(self.extend(estimator, left, side));
+                        }
+                    }
                 }
             }
-            levels.push(self.survivors(next).into_iter().map(Rc::new).collect());
+            levels.push(self.survivors(estimator, next).into_iter().map(Rc::new).collect());
         }
         let all = levels.pop().into_iter().flatten();
-        all.min_by(|a, b| self.price(a).total_cmp(&self.price(b))).ok_or_else(|| {
-            sql_error::SqlError::new(
-                sqlstate::INTERNAL_ERROR,
-                "the planner has found no order of joins",
-            )
-        })
+        Ok(all.min_by(|a, b| Penalty::compare(self.rank(estimator, a), self.rank(estimator, b))))
     }
 
     /// Those of `plans` that have other members than `left`, and an equality with it.
@@ -234,34 +257,60 @@ impl<'j> Search<'j> {
                 && right.sorted == 0
                 && self.is_inner(left.first)
                 && self.is_inner(right.first)
-                && self.predicates.iter().any(connects)
+                && (self.rules.needs(left.set | right.set) || self.predicates.iter().any(connects))
         };
         plans.iter().filter(is_joinable).cloned().map(Side::Joined).collect()
     }
 
-    fn price(&self, candidate: &Candidate) -> f64 {
-        self.wanted.price(candidate.estimate, candidate.sorted, candidate.run_rows)
+    /// Its penalty and its cost for the reader.
+    fn rank(&self, estimator: &Estimator<'_>, candidate: &Candidate) -> (Penalty, f64) {
+        let Candidate { estimate, penalty, sorted, run_rows, .. } = *candidate;
+        let sorting = estimator.guide.sorting(self.wanted.order.len(), sorted);
+        (penalty + sorting, self.wanted.price(estimate, sorted, run_rows))
     }
 
-    fn survivors(&self, mut all: Vec<Candidate>) -> Vec<Candidate> {
+    fn survivors(&self, estimator: &Estimator<'_>, mut all: Vec<Candidate>) -> Vec<Candidate> {
         all.sort_by_key(|candidate| candidate.set);
-        let mut kept = Vec::new();
+        let (mut kept, is_guided) =
+            (Vec::new(), estimator.guide.is_active() || self.rules.has_order());
         for same in all.chunk_by(|a, b| a.set == b.set) {
-            let cheapest = |cost: &dyn Fn(&Candidate) -> f64| {
-                (0..same.len()).min_by(|a, b| cost(&same[*a]).total_cmp(&cost(&same[*b])))
+            let best = |rank: &dyn Fn(&Candidate) -> (Penalty, f64),
+                        admits: fn(&Candidate) -> bool| {
+                let admitted = (0..same.len()).filter(|at| admits(&same[*at]));
+                admitted.min_by(|a, b| Penalty::compare(rank(&same[*a]), rank(&same[*b])))
             };
-            let (in_all, for_reader) =
-                (cheapest(&|own| own.estimate.total), cheapest(&|own| self.price(own)));
-            let best = in_all.into_iter().chain(for_reader.filter(|at| Some(*at) != in_all));
-            kept.extend(best.map(|at| same[at].clone()));
+            let in_all = |own: &Candidate| (own.penalty, own.estimate.total);
+            // Only a plan in no order can be the hashed side of a later join, which a hint may ask for.
+            let unordered = is_guided.then(|| best(&in_all, |own| own.sorted == 0)).flatten();
+            let chosen = [
+                best(&in_all, |_| true),
+                best(&|own| self.rank(estimator, own), |_| true),
+                unordered,
+            ];
+            let is_new = |at: &usize| !chosen[..*at].contains(&chosen[*at]);
+            kept.extend(
+                (0..chosen.len()).filter(is_new).filter_map(|at| Some(same[chosen[at]?].clone())),
+            );
         }
         if self.inputs.len() > EXHAUSTIVE_MEMBERS_MAX {
             // Each row that is left will cost something in the joins to come.
-            let outlook = |own: &Candidate| self.price(own) + own.estimate.rows * cost::PROBE;
-            kept.sort_by(|a, b| outlook(a).total_cmp(&outlook(b)));
-            kept.truncate(BEAM_WIDTH);
+            let outlook = |own: &Candidate| {
+                let (penalty, price) = self.rank(estimator, own);
+                (penalty, price + own.estimate.rows * cost::PROBE)
+            };
+            kept.sort_by(|a, b| Penalty::compare(outlook(a), outlook(b)));
+            let rest = kept.split_off(BEAM_WIDTH.min(kept.len()));
+            kept.extend(rest.into_iter().filter(|own| self.rules.needs(own.set)));
         }
         kept
+    }
+
+    /// For running the member `at` as an inner join with its distinct keys, or as it is written.
+    fn deduplication(&self, estimator: &Estimator<'_>, at: usize, is_on: bool) -> Penalty {
+        let guide = &estimator.guide;
+        let hint = guide.feature(self.rules.names[at], Feature::Deduplicate);
+        Penalty::BROKEN_HINT.when(hint == Some(!is_on) && !self.is_inner(at))
+            + Penalty::DISABLED.when(is_on && guide.is_disabled(Methods::HASH_AGGREGATE))
     }
 
     /// The plans that begin with a member.
@@ -273,6 +322,7 @@ impl<'j> Search<'j> {
         let mut plain = Candidate {
             set: 1 << at,
             estimate: input.estimate,
+            penalty: input.penalty,
             first: at,
             sorted: 0,
             run_rows: 1.0,
@@ -281,20 +331,22 @@ impl<'j> Search<'j> {
         if let Some(keys) = self.semi_keys(at) {
             let rows = estimator.groups(keys.into_iter(), input.estimate.rows);
             plain.estimate = input.estimate.blocked(rows, input.estimate.rows * cost::HASHED_ROW);
+            plain.penalty = plain.penalty + self.deduplication(estimator, at, true);
             return vec![plain];
         }
         if self.joins.members[at].kind != JoinType::Inner {
             return Vec::new();
         }
-        if let Some(ordered) = &input.ordered {
+        if let &Some((ref ordered, penalty)) = &input.ordered {
             let (estimate, sorted) = (ordered.estimate(), ordered.sorted);
             let keys = self.wanted.order[..sorted].iter().map(|key| &key.expr);
             let run_rows = estimate.rows / estimator.groups(keys, estimate.rows);
-            return vec![plain.clone(), Candidate { estimate, sorted, run_rows, ..plain }];
+            return vec![plain.clone(), Candidate { estimate, penalty, sorted, run_rows, ..plain }];
         }
         let Source::Table(scan) = input.source else { return vec![plain] };
         let ordered = self.ordered_read(estimator, scan).map(|best| Candidate {
             estimate: best.estimate,
+            penalty: best.penalty,
             sorted: best.path.sorted,
             run_rows: best.run_rows,
             ..plain.clone()
@@ -310,10 +362,12 @@ impl<'j> Search<'j> {
         let own = own.max(self.wanted.may_be_rough.into());
         let wanted =
             Wanted { order: self.wanted.order.get(..own).filter(|_| own > 0)?, ..self.wanted };
-        let price =
-            |best: &read::Best| wanted.price(best.estimate, best.path.sorted, best.run_rows);
+        let rank = |best: &read::Best| {
+            let sorting = estimator.guide.sorting(self.wanted.order.len(), best.path.sorted);
+            (best.penalty + sorting, wanted.price(best.estimate, best.path.sorted, best.run_rows))
+        };
         let all = read::candidates(estimator, &read::Request::new(scan, wanted)).into_iter();
-        all.filter(|best| best.path.sorted > 0).min_by(|a, b| price(a).total_cmp(&price(b)))
+        all.filter(|best| best.path.sorted > 0).min_by(|a, b| Penalty::compare(rank(a), rank(b)))
     }
 
     /// The member's columns in its conditions, if it is a semi join of only equalities between these and other members.
@@ -348,6 +402,9 @@ impl<'j> Search<'j> {
             let mut due = self.predicates.iter().filter(|own| own.is_due(set, 1 << at, false));
             due.any(|predicate| predicate.members & set != 0)
         });
+        if self.rules.has_order() {
+            return [connected, others].concat();
+        }
         if connected.is_empty() { others } else { connected }
     }
 
@@ -401,10 +458,11 @@ impl<'j> Search<'j> {
         side: &Side,
     ) -> Vec<Candidate> {
         let (due, kind, a) = (self.due(left.set, side), self.kind(side), left.estimate);
-        let b = match side {
-            Side::Member(at) => self.ways(*at).estimate,
-            Side::Joined(joined) => joined.estimate,
+        let (b, reading) = match side {
+            Side::Member(at) => (self.ways(*at).estimate, self.ways(*at).penalty),
+            Side::Joined(joined) => (joined.estimate, joined.penalty),
         };
+        let set = left.set | side.set();
         let Keys { share, is_hashed, are_screened } = self.keys(estimator, &due.on, side);
         let partners = b.rows * share;
         let joined = a.rows
@@ -414,9 +472,8 @@ impl<'j> Search<'j> {
                 JoinType::Semi => partners.min(1.0),
                 JoinType::Anti => (1.0 - partners).max(UNMATCHED_MIN),
             };
-        let rows = bounded(
-            joined * estimator.selectivity(self.exprs(&due.after), &|_| true).max(UNMATCHED_MIN),
-        );
+        let passing = estimator.selectivity(self.exprs(&due.after), &|_| true).max(UNMATCHED_MIN);
+        let rows = bounded(self.rules.corrected(set, joined * passing));
         let stops_early = matches!(kind, JoinType::Semi | JoinType::Anti);
         let is_vectorized = self.is_vectorized && is_hashed && left.sorted == 0;
         let priced = |rows: f64| if is_vectorized { cost::vectorized(rows) } else { rows };
@@ -445,7 +502,8 @@ impl<'j> Search<'j> {
         );
         let mut plans =
             vec![(JoinMethod::HashRight, Estimate { startup: a.startup + hashing, ..hashed })];
-        if a.rows < b.rows {
+        let outer_side = self.rules.outer_side(set);
+        if a.rows < b.rows || outer_side.is_some() {
             let passing = passing(b, a, are_screened[1]);
             let fixed = match side.member().map(|at| &self.ways(at).source) {
                 Some(Source::Plan(built)) if passing < 1.0 => scan_cost(&built.node).min(b.total),
@@ -458,25 +516,48 @@ impl<'j> Search<'j> {
             let startup = if stops_early { probed.total } else { probed.startup };
             plans.push((JoinMethod::HashLeft, Estimate { startup, ..probed }));
         }
-        if let Some(one) = side.member().and_then(|at| self.lookup(estimator, at, due.on)) {
+        let in_memory = if is_hashed { Methods::HASH_JOIN } else { Methods::MATERIALIZED_JOIN };
+        let penalty = |method| reading + self.rules.penalty(set, method);
+        let step = |method, avoids_hashing, estimate| Step {
+            side: side.clone(),
+            method,
+            avoids_hashing,
+            estimate,
+        };
+        let mut steps = Vec::new();
+        for (method, estimate) in plans {
+            steps.push((step(method, false, estimate), penalty(in_memory)));
+            if penalty(Methods::MATERIALIZED_JOIN) < penalty(in_memory) {
+                let each_pair = estimate.streamed(rows, a.rows * b.rows * cost::ROW);
+                steps.push((step(method, true, each_pair), penalty(Methods::MATERIALIZED_JOIN)));
+            }
+        }
+        if let Some((one, penalty)) =
+            side.member().and_then(|at| self.lookup(estimator, at, due.on))
+        {
             let alone = if one.rows > 1.0 { cost::LONE_SEEK } else { 0.0 };
             let each = if stops_early { one.until(1.0) + alone } else { one.total };
-            plans.push((
-                JoinMethod::Lookup,
-                a.streamed(rows, a.rows * (each + cost::PROBE) + bounded(joined) * cost::ROW),
-            ));
+            let estimate =
+                a.streamed(rows, a.rows * (each + cost::PROBE) + bounded(joined) * cost::ROW);
+            let penalty = penalty + self.rules.penalty(set, Methods::LOOKUP_JOIN);
+            steps.push((step(JoinMethod::Lookup, false, estimate), penalty));
         }
-        let candidate = |(method, estimate): (JoinMethod, Estimate)| Candidate {
-            set: left.set | side.set(),
-            estimate,
+        steps.retain(|(step, _)| match step.method {
+            // A plan that began in order for nothing has a cheaper twin.
+            JoinMethod::HashLeft => left.sorted == 0 && outer_side != Some(left.set),
+            JoinMethod::HashRight | JoinMethod::Lookup => outer_side != Some(side.set()),
+        });
+        let as_written = side.member().map(|at| self.deduplication(estimator, at, false));
+        let candidate = |(step, penalty): (Step, Penalty)| Candidate {
+            set,
+            estimate: step.estimate,
+            penalty: left.penalty + penalty + as_written.unwrap_or_default(),
             first: left.first,
-            sorted: if method == JoinMethod::HashLeft { 0 } else { left.sorted },
+            sorted: left.sorted,
             run_rows: bounded(left.run_rows * rows / a.rows),
-            steps: [&left.steps[..], &[Step { side: side.clone(), method, estimate }]].concat(),
+            steps: [&left.steps[..], &[step]].concat(),
         };
-        // A plan that began in order for nothing has a cheaper twin.
-        plans.retain(|(method, _)| left.sorted == 0 || *method != JoinMethod::HashLeft);
-        plans.into_iter().map(candidate).collect()
+        steps.into_iter().map(candidate).collect()
     }
 
     fn keys(&self, estimator: &Estimator<'_>, on: &[usize], side: &Side) -> Keys {
@@ -546,14 +627,19 @@ impl<'j> Search<'j> {
     }
 
     /// The cost of finding one left row's partners by an index that the join's conditions narrow.
-    fn lookup(&mut self, estimator: &Estimator<'_>, at: usize, on: Vec<usize>) -> Option<Estimate> {
+    fn lookup(
+        &mut self,
+        estimator: &Estimator<'_>,
+        at: usize,
+        on: Vec<usize>,
+    ) -> Option<(Estimate, Penalty)> {
         let (Ways { source, keyed, .. }, joined) = (&self.inputs[at].ways, self.exprs(&on));
         let node = &*self.joins.members[at].tree.node;
         if let Some(keyed) = keyed {
-            return Some(keyed.built.estimate());
+            return Some((keyed.built.estimate(), keyed.penalty));
         }
         if let Some(scan) = SystemScan::of(node) {
-            return scan.lookup(&joined);
+            return scan.lookup(&joined).map(|estimate| (estimate, Penalty::default()));
         }
         *self.lookups.entry((at, on)).or_insert_with(|| match source {
             Source::Table(scan) => read::lookup(estimator, scan, &joined),

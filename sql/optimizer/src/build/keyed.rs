@@ -12,10 +12,12 @@
 use super::builder::{Builder, Built};
 use super::union::Union;
 use crate::cost::Wanted;
+use crate::guide::Penalty;
 use crate::logical::{Col, Joins, Logical, Member, Tree};
 use crate::read;
 use expr::Expr;
 use plan::conditions::reads;
+use plan::hints::Feature;
 use plan::physical::{Estimate, JoinType, Op};
 use syntax::Result;
 
@@ -31,6 +33,7 @@ pub(super) struct Keyed {
     /// Its estimate is for one key row.
     pub built: Built,
     pub key_cols: Vec<Col>,
+    pub penalty: Penalty,
 }
 
 /// The read that the subplan under construction begins with.
@@ -48,7 +51,8 @@ impl Builder<'_> {
         member: &Member,
         whole: Estimate,
     ) -> Result<Option<Keyed>> {
-        if whole.total < WHOLE_COST_MIN || self.drivers.len() == NESTING_MAX {
+        let is_cheap = whole.total < WHOLE_COST_MIN && !self.estimator.guide.is_active();
+        if is_cheap || self.drivers.len() == NESTING_MAX {
             return Ok(None);
         }
         let is_left = |col: Col| {
@@ -63,12 +67,20 @@ impl Builder<'_> {
             let cost = self.lookup_cost(table, &on)?;
             Some((table, on, cost))
         });
-        let Some((table, on, _)) = candidates.min_by(|a, b| a.2.total_cmp(&b.2)) else {
+        let candidates = Vec::from_iter(candidates);
+        let has_choice = candidates.len() > 1;
+        let Some((table, on, _)) = candidates.into_iter().min_by(|a, b| Penalty::compare(a.2, b.2))
+        else {
             return Ok(None);
         };
-        let Some(Keyed { built: read, key_cols }) = self.keyed_read(table, &on, &is_left) else {
+        let Some(Keyed { built: read, key_cols, .. }) = self.keyed_read(table, &on, &is_left)
+        else {
             return Ok(None);
         };
+        if has_choice || self.estimator.guide.feature_of(&table.own, Feature::LookupFirst).is_some()
+        {
+            self.note_feature(&read.node, &table.own, Feature::LookupFirst, true);
+        }
         self.drivers.push(Driver { col: table.own.start, read });
         let keyed_reads = self.keyed_reads;
         self.loops += 1;
@@ -77,17 +89,24 @@ impl Builder<'_> {
         self.drivers.pop();
         // The plans around it do not depend on these key rows.
         self.keyed_reads = keyed_reads;
-        Ok(Some(Keyed { built: built?, key_cols }))
+        let built = built?;
+        Ok(Some(Keyed { penalty: self.penalty(&built), built, key_cols }))
     }
 
     /// For one left row. `None` if the conditions `on` do not narrow the read.
-    fn lookup_cost(&self, table: &Tree, on: &[&Expr]) -> Option<f64> {
+    fn lookup_cost(&self, table: &Tree, on: &[&Expr]) -> Option<(Penalty, f64)> {
         let estimate = match &*table.node {
             _ if on.is_empty() => None,
             Logical::Scan(scan) => read::lookup(&self.estimator, scan, on),
             node => Union::of_scans(node)?.lookup(&self.estimator, on),
         };
-        estimate.map(|own| own.total)
+        let is_hinted = self.estimator.guide.feature_of(&table.own, Feature::LookupFirst);
+        let preference = match is_hinted {
+            Some(true) => Penalty::default(),
+            None => Penalty::BROKEN_HINT,
+            Some(false) => Penalty::BROKEN_HINT + Penalty::BROKEN_HINT,
+        };
+        estimate.map(|(own, penalty)| (penalty + preference, own.total))
     }
 
     /// The read of a table or a union of tables by the conditions `on`.
@@ -109,7 +128,7 @@ impl Builder<'_> {
             }
             node => self.union_lookup(Union::of_scans(node)?, on, &key_cols),
         };
-        Some(Keyed { built, key_cols })
+        Some(Keyed { penalty: self.penalty(&built), built, key_cols })
     }
 
     /// The driver's read, if `tree` is the driver.

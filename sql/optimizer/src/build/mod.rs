@@ -1,6 +1,7 @@
 //! The physical operator for each logical node. Every node is planned once; what its reader wants goes down as a hint.
 
 pub(crate) mod builder;
+mod executors;
 mod extremes;
 mod join_order;
 mod join_search;
@@ -12,23 +13,28 @@ mod union_pruning;
 
 use crate::conditions::{hash_keys, split_fields, terms_of};
 use crate::cost::{self, Wanted};
+use crate::decisions::Decision;
+use crate::guide::Penalty;
 use crate::logical::{self, Col, Logical, Output, Scan, Tree};
 use crate::read;
 use builder::{Builder, Built};
+use datum::SqlType;
+use executors::Placement;
 use expr::work::STEP;
 use expr::{BoolTest, Comparison, Expr};
 use plan::access::nearest::distance_of;
 use plan::conditions::reads;
-use plan::optimize::{Executor, VectorIndexes};
+use plan::hints::Feature;
+use plan::optimize::{Executor, Methods, VectorIndexes};
 use plan::physical::{
-    Aggregate, Apply, Estimate, JoinMethod, JoinType, Limit, Lock, Node, Op, Recursion, Sort, Step,
-    WithQuery, bounded,
+    Aggregate, Apply, Estimate, Limit, Lock, Node, Op, Recursion, Sort, Step, WithQuery, bounded,
 };
 use plan::stack::with_stack;
 use plan::{
     AggregateCall, ApplyKind, Field, ProjectItem, SortKey, TableFunctionCall, WindowCall,
     WindowFunction,
 };
+use std::ops::Range;
 use std::sync::Arc;
 use syntax::Result;
 use system::SystemScan;
@@ -39,6 +45,16 @@ const FUNCTION_ROWS: f64 = 100.0;
 const WORKING_TABLE_ROWS: f64 = 10.0;
 const RECURSION_ROUNDS: f64 = 10.0;
 const ROWS_PER_GROUP: f64 = 10.0;
+
+/// An aggregate, apart from its input.
+struct Grouping<'t> {
+    groups: Vec<Expr>,
+    calls: Vec<AggregateCall>,
+    /// Its own columns.
+    layout: Vec<Col>,
+    /// Those that its input defines.
+    cols: &'t Range<Col>,
+}
 
 impl Builder<'_> {
     pub fn tree(&mut self, tree: &Tree, wanted: Wanted<'_>) -> Result<Built> {
@@ -115,16 +131,24 @@ impl Builder<'_> {
             }
             Logical::Filter { input, conjuncts } => {
                 let share = self.estimator.selectivity(conjuncts, &|col| input.own.contains(&col));
+                let cols = &input.own;
                 let input = self.once(|own| own.tree(input, wanted.filtered(share)))?;
-                let is_large =
-                    input.estimate().rows >= cost::VECTORIZED_ROWS_MIN && input.sorted == 0;
+                let is_large = input.estimate().rows >= cost::VECTORIZED_ROWS_MIN;
                 let built = self.filter(input, conjuncts.clone(), share);
-                let is_large =
-                    is_large && self.may_vectorize(wanted) && has_columns_below(&built.node);
-                if is_large {
-                    Built { node: self.vectorized_if(true, built.node), ..built }
-                } else {
-                    built
+                if built.sorted > 0
+                    || !self.may_vectorize(wanted)
+                    || !has_columns_below(&built.node)
+                {
+                    return Ok(built);
+                }
+                match self.placement(Feature::VectorizeFilter, cols, is_large) {
+                    own if own.is_vectorized => {
+                        Built { node: self.placed_on(own, cols, built.node), ..built }
+                    }
+                    _ => {
+                        self.note_feature(&built.node, cols, Feature::VectorizeFilter, false);
+                        built
+                    }
                 }
             }
             Logical::Map { input, computed } => {
@@ -143,25 +167,7 @@ impl Builder<'_> {
                 self.node(Op::ProjectSet { input: input.node, items }, layout.collect(), estimate)
             }
             Logical::Joins(joins) => self.joins(joins, wanted)?,
-            Logical::FullJoin { left, right, on } => {
-                let (left, right) =
-                    (self.tree(left, Wanted::default())?, self.tree(right, Wanted::default())?);
-                // The smaller side is hashed.
-                let is_swapped = left.estimate().rows < right.estimate().rows;
-                let (left, right) = if is_swapped { (right, left) } else { (left, right) };
-                let (a, b) = (left.estimate(), right.estimate());
-                let own = b.blocked(a.rows + b.rows, b.rows * cost::HASHED_ROW);
-                let estimate = own.streamed(own.rows, a.total + a.rows * cost::PROBE);
-                let on: Vec<&Expr> = on.iter().collect();
-                self.join(
-                    JoinType::Full,
-                    JoinMethod::HashRight,
-                    [left, right],
-                    &on,
-                    estimate,
-                    wanted,
-                )
-            }
+            Logical::FullJoin { left, right, on } => self.full_join([left, right], on, wanted)?,
             Logical::Apply(apply) => self.apply(apply, wanted)?,
             Logical::Aggregate { input, groups, calls } => {
                 self.aggregate(input, groups, calls, wanted)?
@@ -189,7 +195,11 @@ impl Builder<'_> {
                 let union = Union { arms, cols, partitions: partitions.as_deref() };
                 match self.union_in_order(union, wanted)? {
                     Some(built) => built,
-                    None => self.union(union, unordered)?,
+                    None => {
+                        let built = self.union(union, unordered)?;
+                        self.note_unordered(&built.node, union, wanted);
+                        built
+                    }
                 }
             }
             Logical::SetOp { intersect, all, sides, cols } => {
@@ -251,9 +261,15 @@ impl Builder<'_> {
         let is_constant = |c: &Expr| !c.is_volatile() && !reads(c, |col| scan.cols.contains(&col));
         if !scan.conjuncts.iter().any(is_constant) {
             let best = read::best(&self.estimator, &read::Request::new(scan, wanted));
-            return self
+            // An index that a skip scan reads could also be read whole, for its order.
+            let passes_order = !wanted.order.is_empty() && best.path.skips();
+            let built = self
                 .transient_index(scan, &best, wanted)
                 .unwrap_or_else(|| self.read(scan, best, &[]));
+            if passes_order {
+                self.note_feature(&built.node, &scan.cols, Feature::Ordered, false);
+            }
+            return built;
         }
         let (constant, conjuncts) = scan.conjuncts.iter().cloned().partition(is_constant);
         let input = self.scan(&Scan { conjuncts, ..scan.clone() }, wanted);
@@ -283,8 +299,6 @@ impl Builder<'_> {
         bound: Option<(Expr, Option<Expr>)>,
     ) -> Result<Built> {
         let (cols, mut calls): (Vec<Col>, Vec<WindowCall>) = calls.iter().cloned().unzip();
-        let ascending =
-            |expr: &Expr| SortKey { expr: expr.clone(), descending: false, nulls_first: false };
         let mut keys: Vec<SortKey> =
             calls[0].partition.iter().map(ascending).chain(calls[0].order.clone()).collect();
         keys.retain(|key| input.is_read_by(&key.expr));
@@ -356,7 +370,8 @@ impl Builder<'_> {
         let (mut right, outer) = self.subquery(&apply.right, fields, Wanted::new(&[], rows))?;
         self.runs = runs;
         let is_volatile = self.volatile != volatile;
-        let is_repeatable = outer.is_empty() || !is_volatile;
+        let may_memoize = !is_volatile && !self.estimator.guide.is_disabled(Methods::MEMOIZE);
+        let is_repeatable = outer.is_empty() || may_memoize;
         if self.loops > 0
             && outer.is_empty()
             && (self.volatile, self.stateful) == (volatile, stateful)
@@ -398,7 +413,11 @@ impl Builder<'_> {
             hashed,
         };
         let layout = [&left.layout[..], &apply.added].concat();
-        Ok(Built { sorted: left.sorted, ..self.node(Op::Apply(Arc::new(op)), layout, estimate) })
+        let built = self.node(Op::Apply(Arc::new(op)), layout, estimate);
+        if !outer.is_empty() || apply.kind.is_lateral() {
+            self.note_feature(&built.node, &apply.right.tree.own, Feature::Unnest, false);
+        }
+        Ok(Built { sorted: left.sorted, ..built })
     }
 
     /// The share of the left rows that pass the guard. Its terms that come from an AND have mostly been tested below.
@@ -415,6 +434,21 @@ impl Builder<'_> {
         calls: &[(Col, AggregateCall)],
         wanted: Wanted<'_>,
     ) -> Result<Built> {
+        let layout = groups.iter().map(|(col, _)| *col).chain(calls.iter().map(|(col, _)| *col));
+        let exprs = groups.iter().map(|(_, expr)| expr.clone()).collect();
+        let grouping = Grouping {
+            groups: exprs,
+            calls: calls.iter().map(|(_, call)| call.clone()).collect(),
+            layout: layout.collect(),
+            cols: &input.own,
+        };
+        if let Some(presorted) = self.groups_to_sort(input, groups) {
+            let keys = Vec::from_iter(presorted.iter().map(|at| ascending(&groups[*at].1)));
+            let sorted = self.sort(input, &keys, None, None)?;
+            let built = self.grouping(sorted, grouping, presorted);
+            self.note_feature(&built.node, &input.own, Feature::SortGroups, true);
+            return Ok(built);
+        }
         // Under a LIMIT, an input in the wanted order lets the first groups come early.
         let group_of = |key: &SortKey| {
             groups.iter().position(
@@ -432,23 +466,25 @@ impl Builder<'_> {
             None => self.tree(input, Wanted::new(&keys, rows))?,
         };
         presorted.truncate(input.sorted);
-        let layout = groups.iter().map(|(col, _)| *col).chain(calls.iter().map(|(col, _)| *col));
-        let exprs = groups.iter().map(|(_, expr)| expr.clone()).collect();
-        let calls = calls.iter().map(|(_, call)| call.clone()).collect();
-        let (op, estimate, is_large) = self.grouping(input, exprs, calls, presorted);
-        let sorted = op.presorted.len();
-        let built = self.node(Op::Aggregate(Arc::new(op)), layout.collect(), estimate);
-        Ok(Built { node: self.vectorized_if(is_large, built.node), sorted, ..built })
+        Ok(Built { sorted: presorted.len(), ..self.grouping(input, grouping, presorted) })
     }
 
-    /// With its estimate, and whether it is large enough for DataFusion.
-    pub fn grouping(
-        &mut self,
-        input: Built,
-        mut groups: Vec<Expr>,
-        mut calls: Vec<AggregateCall>,
-        presorted: Vec<usize>,
-    ) -> (Aggregate, Estimate, bool) {
+    /// The groups by which the input is sorted first, if a hint or `enable_hashagg` asks for that and there are such.
+    fn groups_to_sort(&self, input: &Tree, groups: &[(Col, Expr)]) -> Option<Vec<usize>> {
+        let guide = &self.estimator.guide;
+        let avoids_hashing =
+            guide.is_disabled(Methods::HASH_AGGREGATE) && !guide.is_disabled(Methods::SORT);
+        if !guide.feature_of(&input.own, Feature::SortGroups).unwrap_or(avoids_hashing) {
+            return None;
+        }
+        let can_sort =
+            |at: &usize| input.is_read_by(&groups[*at].1) && sorts_into_groups(&groups[*at].1);
+        Some(Vec::from_iter((0..groups.len()).filter(can_sort))).filter(|some| !some.is_empty())
+    }
+
+    /// `presorted`: the groups by which `input` is sorted.
+    fn grouping(&mut self, input: Built, grouping: Grouping<'_>, presorted: Vec<usize>) -> Built {
+        let Grouping { mut groups, mut calls, layout, cols } = grouping;
         let below = input.estimate();
         let rows = self.estimator.groups(groups.iter(), below.rows);
         let is_vectorized =
@@ -465,18 +501,22 @@ impl Builder<'_> {
         let is_large = may_be_large && below.rows >= cost::VECTORIZED_ROWS_MIN;
         let exprs = groups.iter_mut().chain(calls.iter_mut().flat_map(AggregateCall::exprs_mut));
         self.place(exprs, &input.layout);
-        let is_parallel = may_be_large
-            && calls.iter().all(AggregateCall::takes_any_order)
-            && self.is_parallel(below);
-        let aggregate = Aggregate {
-            input: input.node,
-            groups,
-            calls,
-            presorted,
-            is_parallel,
-            step: Step::Whole,
-        };
-        (aggregate, estimate, is_large || is_parallel)
+        let mut placement = Placement::ON_ROWS;
+        if presorted.is_empty() {
+            placement = self.placement(Feature::VectorizeAggregate, cols, is_large);
+            if calls.iter().all(AggregateCall::takes_any_order) {
+                let input = may_be_large.then_some(below);
+                placement = self.or_parallel(placement, Feature::ParallelAggregate, cols, input);
+            }
+        }
+        let is_disabled = presorted.is_empty()
+            && !groups.is_empty()
+            && self.estimator.guide.is_disabled(Methods::HASH_AGGREGATE);
+        let (input, is_parallel) = (input.node, placement.is_parallel);
+        let op = Aggregate { input, groups, calls, presorted, is_parallel, step: Step::Whole };
+        let built = self.node(Op::Aggregate(Arc::new(op)), layout, estimate);
+        self.decisions.note(&built.node, Decision::Penalty(Penalty::DISABLED.when(is_disabled)));
+        Built { node: self.placed_on(placement, cols, built.node), ..built }
     }
 
     /// `bound`: the LIMIT and OFFSET directly above, placed.
@@ -502,13 +542,19 @@ impl Builder<'_> {
             && self.estimator.env.options.vector_indexes != VectorIndexes::Unusable
             && distance
                 .is_some_and(|(_, operands)| operands.iter().any(|own| !input.is_read_by(own)));
+        let cols = &input.own;
         let input = self.tree(input, Wanted { may_be_rough, ..Wanted::new(keys, rows) })?;
         let is_rough = may_be_rough && input.sorted == 1;
-        let (presorted, below) = (input.sorted, input.estimate());
+        let (mut presorted, below) = (input.sorted, input.estimate());
         let input = Built { sorted: 0, ..input };
         if presorted == keys.len() && !is_rough {
             return Ok(input);
         }
+        let guide = &self.estimator.guide;
+        if !is_rough && guide.sorting(keys.len(), 0) < guide.sorting(keys.len(), presorted) {
+            presorted = 0;
+        }
+        let penalty = guide.sorting(keys.len(), presorted);
         let kept = rows.filter(|_| bound.is_some());
         let estimate = match presorted {
             0 => below.blocked(below.rows, cost::sort(below.rows, kept)),
@@ -519,14 +565,21 @@ impl Builder<'_> {
         let may_be_large = presorted == 0 && !self.has_large_values(&input);
         let is_large =
             may_be_large && kept.unwrap_or(below.rows).min(below.rows) >= cost::VECTORIZED_ROWS_MIN;
-        // The startup cost belongs to an aggregate or a hash table below.
-        let is_parallel = may_be_large
-            && self.is_parallel(Estimate { total: below.total - below.startup, ..below });
+        let mut placement = Placement::ON_ROWS;
+        if presorted == 0 {
+            // The startup cost belongs to an aggregate or a hash table below.
+            let input =
+                may_be_large.then_some(Estimate { total: below.total - below.startup, ..below });
+            placement = self.placement(Feature::VectorizeSort, cols, is_large);
+            placement = self.or_parallel(placement, Feature::ParallelSort, cols, input);
+        }
+        let is_parallel = placement.is_parallel;
         let sort = |input| {
             Op::Sort(Arc::new(Sort { input, keys, presorted, is_rough, bound, is_parallel }))
         };
         let built = input.under(estimate, sort);
-        Ok(Built { node: self.vectorized_if(is_large || is_parallel, built.node), ..built })
+        self.decisions.note(&built.node, Decision::Penalty(penalty));
+        Ok(Built { node: self.placed_on(placement, cols, built.node), ..built })
     }
 
     fn limit(
@@ -558,6 +611,22 @@ impl Builder<'_> {
         };
         Ok(input.under(estimate, |input| Op::Limit(Arc::new(Limit { input, limit, offset, ties }))))
     }
+}
+
+fn ascending(expr: &Expr) -> SortKey {
+    SortKey { expr: expr.clone(), descending: false, nulls_first: false }
+}
+
+/// Whether the values that a sort by `expr` takes for equal are those of one group.
+fn sorts_into_groups(expr: &Expr) -> bool {
+    use SqlType::*;
+    let ty = expr.sql_type();
+    expr.sorted_value().1.is_none()
+        && (ty.is_integer()
+            || matches!(
+                ty,
+                Bool | Numeric | Text | Varchar | Bytea | Date | Timestamp | Timestamptz | Uuid
+            ))
 }
 
 /// How many of the wanted keys are in order because `node` sorts by them.

@@ -16,6 +16,8 @@ use crate::logical::{Col, Scan};
 use crate::read::{self, Best};
 use expr::{Comparison, Expr};
 use plan::conditions::reads;
+use plan::hints::Feature;
+use plan::optimize::Methods;
 use plan::physical::Estimate;
 
 /// Estimates of runs are uncertain, and the table takes memory. So it must promise to be so many times as fast.
@@ -26,17 +28,20 @@ const ROW_BYTES: f64 = 100.0;
 const VALUE_BYTES: f64 = 32.0;
 
 impl Builder<'_> {
-    /// `None` unless it is much cheaper than `direct`, and the statistics say that it fits.
+    /// `None` unless it is much cheaper than `direct` or a hint asks for it, and the statistics say that it fits.
     pub fn transient_index(
         &mut self,
         scan: &Scan,
         direct: &Best,
         wanted: Wanted<'_>,
     ) -> Option<Built> {
-        if self.runs < GAIN_MIN
-            || !direct.path.access.is_whole_table()
-            || scan.conjuncts.iter().any(Expr::is_volatile)
-        {
+        let guide = &self.estimator.guide;
+        let hint = guide.feature_of(&scan.cols, Feature::TransientIndex);
+        let may_pay = self.runs >= GAIN_MIN
+            && direct.path.access.is_whole_table()
+            && direct.penalty.hints == 0
+            && !guide.is_disabled(Methods::MATERIAL);
+        if !hint.unwrap_or(may_pay) || scan.conjuncts.iter().any(Expr::is_volatile) {
             return None;
         }
         let is_own = |col: Col| scan.cols.contains(&col);
@@ -74,7 +79,7 @@ impl Builder<'_> {
             ROW_BYTES + widths.map(|bytes| Some(VALUE_BYTES + bytes?)).sum::<Option<f64>>()?;
         let bytes = self.transient_bytes + best.estimate.rows * row_bytes;
         if bytes > self.estimator.env.options.transient_bytes as f64
-            || GAIN_MIN * wanted.price(estimate, 0, 1.0) > direct
+            || (hint.is_none() && GAIN_MIN * wanted.price(estimate, 0, 1.0) > direct)
         {
             return None;
         }
@@ -84,6 +89,7 @@ impl Builder<'_> {
         self.place(keys.iter_mut().map(|(_, value)| value), &[]);
         let (node, share) =
             (self.kept(node, keys.into(), estimate, 0.0), self.estimator.of_scan(scan, &late));
+        self.note_feature(&node, &scan.cols, Feature::TransientIndex, true);
         Some(self.filter(Built { node, layout, sorted: 0 }, late, share))
     }
 }

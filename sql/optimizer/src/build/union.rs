@@ -11,10 +11,13 @@ use super::union_pruning::Prunable;
 use crate::access::terms::is_ordered_by;
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
+use crate::guide::Penalty;
 use crate::logical::{Col, Logical, Output, Partitions, Scan, substituted};
 use crate::read::{self, Best};
 use expr::Expr;
 use plan::SortKey;
+use plan::hints::Feature;
+use plan::optimize::Methods;
 use plan::physical::{DynamicAppend, Estimate, Node, Op, Sort, bounded};
 use std::sync::Arc;
 use syntax::Result;
@@ -101,16 +104,22 @@ impl<'t> Union<'t> {
     }
 
     /// The cost of finding one left row's partners, if the join's conditions `on` narrow the scans or prune them.
-    pub fn lookup(&self, estimator: &Estimator<'_>, on: &[&Expr]) -> Option<Estimate> {
-        let (mut is_narrowed, mut estimates) = (false, Vec::new());
+    pub fn lookup(&self, estimator: &Estimator<'_>, on: &[&Expr]) -> Option<(Estimate, Penalty)> {
+        let (mut is_narrowed, mut estimates, mut penalty) = (false, Vec::new(), Penalty::default());
         for (arm, scan) in self.scans() {
             let best = self.lookup_in(estimator, arm, scan, on);
-            is_narrowed |= best.path.used.iter().any(|used| *used >= scan.conjuncts.len());
+            is_narrowed |= best.is_lookup(scan);
+            penalty = penalty + best.penalty;
             estimates.push(best.estimate);
         }
-        let (all, prunable) = (in_turn(&estimates), Prunable::of(self.partitions, on));
+        let (all, prunable) = (in_turn(&estimates), self.prunable(estimator, on));
         let is_pruned = prunable.as_ref().is_some_and(Prunable::saves_work);
-        (is_narrowed || is_pruned).then(|| prunable.map_or(all, |own| own.estimate(all)))
+        (is_narrowed || is_pruned).then(|| (prunable.map_or(all, |own| own.estimate(all)), penalty))
+    }
+
+    fn prunable(&self, estimator: &Estimator<'_>, on: &[&Expr]) -> Option<Prunable<'t>> {
+        let prunes = !estimator.guide.is_disabled(Methods::PARTITION_PRUNING);
+        Prunable::of(self.partitions.filter(|_| prunes), on)
     }
 
     fn lookup_in(
@@ -177,6 +186,15 @@ impl Builder<'_> {
         Ok(Some(Built { sorted, ..built }))
     }
 
+    /// `node` has the rows of `union` in no order, although its scans might have given the `wanted` one.
+    pub fn note_unordered(&mut self, node: &Arc<Node>, union: Union<'_>, wanted: Wanted<'_>) {
+        if !union.own_keys(wanted).is_empty() && union.has_only_scans() {
+            for (_, scan) in union.scans() {
+                self.note_feature(node, &scan.cols, Feature::Ordered, false);
+            }
+        }
+    }
+
     /// Its reads for a lookup join with the conditions `on`, whose key rows have the columns `left`.
     pub fn union_lookup(&mut self, union: Union<'_>, on: &[&Expr], left: &[Col]) -> Built {
         let mut arms = Vec::new();
@@ -186,7 +204,7 @@ impl Builder<'_> {
             let projection = self.projection(&read, &arm.exprs, self.fields(union.cols));
             arms.push(projection.unwrap_or(read.node));
         }
-        let (all, prunable) = (in_turn(&estimates_of(&arms)), Prunable::of(union.partitions, on));
+        let (all, prunable) = (in_turn(&estimates_of(&arms)), union.prunable(&self.estimator, on));
         let estimate = prunable.as_ref().map_or(all, |own| own.estimate(all));
         let pruning = prunable.map(|own| self.runtime_pruning(own, left, false));
         let append = DynamicAppend { arms, merge_keys: Vec::new(), pruning };
@@ -209,7 +227,7 @@ impl Builder<'_> {
         if is_reversed {
             arms.reverse();
         }
-        let prunable = Prunable::of(union.partitions, &[]);
+        let prunable = union.prunable(&self.estimator, &[]);
         if merge_keys.is_empty() && prunable.is_none() {
             return self.append(arms, union.cols.to_vec());
         }

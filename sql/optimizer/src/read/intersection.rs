@@ -6,6 +6,7 @@ use super::{Request, one_row};
 use crate::access::path::{self, Path};
 use crate::cost;
 use crate::estimate::Estimator;
+use crate::guide::ScanRule;
 use catalog::index_method::TermClass;
 use catalog::{IndexDescriptor, IndexState};
 use expr::{Comparison, Expr};
@@ -23,7 +24,7 @@ struct List {
     entries: f64,
 }
 
-/// `None` unless a second list saves more fetches than it costs.
+/// `None` unless a second list saves more fetches than it costs, or a hint names it.
 pub(super) fn path(
     estimator: &Estimator<'_>,
     request: &Request<'_>,
@@ -34,9 +35,10 @@ pub(super) fn path(
         let share = estimator.of_scan(scan, conjuncts.iter().map(|at| request.conjunct(*at)));
         bounded(estimator.table_rows(scan.table) * share)
     };
+    let rule = estimator.rule(scan);
     let own = by_ordinal.conjuncts.get(..scan.conjuncts.len()).filter(|own| own.len() > 1)?;
     let lists = own.iter().enumerate().filter_map(|(conjunct, condition)| {
-        let search = equality(condition, by_ordinal)?;
+        let search = equality(condition, by_ordinal, &rule)?;
         Some(List { conjunct, search, entries: rows_of(&[conjunct]) })
     });
     let mut lists: Vec<List> = lists.collect();
@@ -48,7 +50,7 @@ pub(super) fn path(
         // A long list is probed only for the rows that are left.
         let own = 2.0 * cost::SEEK + (list.entries * cost::SCANNED_ENTRY).min(rows * cost::SEEK);
         let left = rows_of(&[&used[..], &[list.conjunct]].concat());
-        if own < (rows - left) * fetch {
+        if own < (rows - left) * fetch || rule.lists_bitmap_indexes() {
             (rows, reading) = (left, reading + own);
             used.push(list.conjunct);
             parts.push(Search::Match(Box::new(list.search)));
@@ -67,7 +69,7 @@ pub(super) fn path(
 }
 
 /// `column = value`, if an index lists its rows. The value must be the same for the whole statement.
-fn equality(condition: &Expr, request: &path::Request<'_>) -> Option<Match> {
+fn equality(condition: &Expr, request: &path::Request<'_>, rule: &ScanRule<'_>) -> Option<Match> {
     let table = request.table;
     let (Comparison::Eq, left, right) = condition.as_comparison()? else { return None };
     let (column, value, value_at) =
@@ -85,6 +87,7 @@ fn equality(condition: &Expr, request: &path::Request<'_>) -> Option<Match> {
     let lists_rows = |index: &&IndexDescriptor| {
         index.is_ordered()
             && index.state == IndexState::Public
+            && rule.may_combine(index.id)
             && !index.unique
             && index.predicate.is_none()
             && index.expressions.is_empty()

@@ -31,7 +31,11 @@ pub(super) fn path(
 ) -> Option<(Path, Estimate)> {
     let scan = request.scan;
     let mut found = searches(by_ordinal);
-    found.retain(|own| narrows(estimator, scan, &own.search));
+    let rule = estimator.rule(scan);
+    found.retain(|own| {
+        narrows(estimator, scan, &own.search)
+            && own.search.matches().iter().all(|part| rule.may_combine(part.index))
+    });
     let (mut compared, mut found): (Vec<_>, Vec<_>) =
         found.into_iter().partition(|own| is_scalar(&own.search));
     let share_found = |own: &Found| {
@@ -41,7 +45,7 @@ pub(super) fn path(
     let mut share = found.iter().map(share_found).fold(1.0, f64::min);
     let compared_share =
         estimator.of_scan(scan, compared.iter().map(|own| request.conjunct(own.conjunct)));
-    if compared_share <= SHARE_RATIO_MAX * share {
+    if compared_share <= SHARE_RATIO_MAX * share || rule.lists_bitmap_indexes() {
         share *= compared_share;
         found.append(&mut compared);
     }

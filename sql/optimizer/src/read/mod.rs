@@ -11,13 +11,14 @@ use crate::conditions::{comparison, terms_of};
 use crate::cost::{self, Wanted};
 use crate::estimate::Estimator;
 use crate::folding::fold;
+use crate::guide::{Penalty, ScanRule, indexes_of, method_of};
 use crate::logical::{Col, Scan};
 use crate::plain_conditions::plain;
 use catalog::IndexDescriptor;
 use catalog::table::ROWS_INDEX;
 use expr::{Comparison, Expr};
 use plan::access::entries::has_long_list;
-use plan::optimize::{AccessRequest, Executor};
+use plan::optimize::{AccessRequest, Executor, Methods};
 use plan::physical::{Estimate, bounded};
 use plan::{Access, KeyBound, KeyPart, KeyRange, SortKey, implies};
 
@@ -42,6 +43,8 @@ pub(crate) struct Best {
     pub run_rows: f64,
     /// How many other paths there were.
     pub rivals: usize,
+    /// Without that of a sort above.
+    pub penalty: Penalty,
 }
 
 impl<'a> Request<'a> {
@@ -60,6 +63,11 @@ impl<'a> Request<'a> {
 }
 
 impl Best {
+    /// Whether the conditions of a join narrow it.
+    pub fn is_lookup(&self, scan: &Scan) -> bool {
+        self.path.used.iter().any(|used| *used >= scan.conjuncts.len())
+    }
+
     /// The scan's conjuncts that the path does not guarantee, numbered as its expressions are.
     pub fn filter(&self, scan: &Scan) -> Option<Expr> {
         let open =
@@ -72,20 +80,30 @@ impl Best {
 pub(crate) fn best(estimator: &Estimator<'_>, request: &Request<'_>) -> Best {
     let mut all = candidates(estimator, request);
     let price = |own: &Best| request.wanted.price(own.estimate, own.path.sorted, own.run_rows);
-    // At most one row is never a bad bet, whatever the statistics say.
-    let rank = |own: &Best| (!own.path.access.is_point(), price(own));
+    let guide = &estimator.guide;
+    // A lookup join may be the only method that is allowed, so it is offered even if reading all partners at once is cheaper.
+    let misses_lookup = |own: &Best| guide.is_active() && !own.is_lookup(request.scan);
+    let rank = |own: &Best| {
+        let penalty = own.penalty + guide.sorting(request.wanted.order.len(), own.path.sorted);
+        // At most one row is never a bad bet, whatever the statistics say.
+        (penalty, misses_lookup(own), !own.path.access.is_point(), price(own))
+    };
     let at = (1..all.len())
         .fold(0, |best, at| if rank(&all[at]) < rank(&all[best]) { at } else { best });
     all.swap_remove(at)
 }
 
 /// The cost of finding one left row's partners, if the conditions `joined` narrow the best path.
-pub(crate) fn lookup(estimator: &Estimator<'_>, scan: &Scan, joined: &[&Expr]) -> Option<Estimate> {
+pub(crate) fn lookup(
+    estimator: &Estimator<'_>,
+    scan: &Scan,
+    joined: &[&Expr],
+) -> Option<(Estimate, Penalty)> {
     if joined.is_empty() || scan.conjuncts.iter().any(Expr::is_volatile) {
         return None;
     }
     let best = best(estimator, &Request { joined, ..Request::new(scan, Wanted::default()) });
-    best.path.used.iter().any(|used| *used >= scan.conjuncts.len()).then_some(best.estimate)
+    best.is_lookup(scan).then_some((best.estimate, best.penalty))
 }
 
 /// Every path with its estimate; there is at least one.
@@ -93,23 +111,8 @@ pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
     let scan = request.scan;
     let table_rows = estimator.table_rows(scan.table);
     let mut rows = bounded(table_rows * estimator.of_scan(scan, request.conjuncts()));
-    let mut priced = Vec::new();
-    if estimator.env.options.disabled.has(plan::optimize::Methods::INDEX_SCAN) {
-        priced.push((
-            Path::full_scan(),
-            range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), 0.0, table_rows),
-        ));
-    } else {
-        priced = paths(estimator, request);
-        let is_settled = priced.iter().any(|(path, _)| path.access.is_point());
-        for (at, conjunct) in request.conjuncts().enumerate().filter(|_| !is_settled) {
-            if let Expr::Or(branches) = conjunct
-                && !priced.iter().any(|(path, _)| path.guaranteed.contains(&at))
-            {
-                priced.extend(union(estimator, scan, branches, at));
-            }
-        }
-    }
+    let rule = estimator.rule(scan);
+    let mut priced = allowed_paths(estimator, request, &rule);
     if let Some((found, test_cost)) = priced.iter().find_map(|(path, cost)| match &path.access {
         Access::Inverted(scan) => Some((cost.rows, inverted::test_cost(&scan.search))),
         _ => None,
@@ -119,7 +122,7 @@ pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
             priced.iter_mut().filter(|(path, _)| !matches!(path.access, Access::Inverted(_)));
         others.for_each(|(_, cost)| cost.total += cost.rows * test_cost);
     }
-    nearest::price_rivals(estimator, rows, &mut priced);
+    nearest::price_rivals(rows, &mut priced);
     let is_selective =
         priced.iter().any(|(_, cost)| cost.rows < cost::SELECTIVE_SHARE * table_rows);
     let savings =
@@ -140,9 +143,47 @@ pub(crate) fn candidates(estimator: &Estimator<'_>, request: &Request<'_>) -> Ve
         } else {
             rows / estimator.groups(keys, rows)
         };
-        Best { path, estimate: Estimate { rows, ..cost }, run_rows, rivals }
+        let penalty = rule.penalty(&path.access, path.sorted);
+        Best { path, estimate: Estimate { rows, ..cost }, run_rows, rivals, penalty }
     };
     priced.into_iter().map(finish).collect()
+}
+
+/// The paths that `rule` allows, and those that only it can make the best.
+fn allowed_paths(
+    estimator: &Estimator<'_>,
+    request: &Request<'_>,
+    rule: &ScanRule<'_>,
+) -> Vec<(Path, Estimate)> {
+    let (scan, is_guided) = (request.scan, estimator.guide.is_active());
+    let whole_table = || {
+        let rows = estimator.table_rows(scan.table);
+        (Path::full_scan(), range_cost(estimator, scan, &KeyRange::all(ROWS_INDEX), 0.0, rows))
+    };
+    if rule.reads_whole_table() {
+        return vec![whole_table()];
+    }
+    let mut priced = paths(estimator, request);
+    priced.retain(|(path, _)| rule.allows(&path.access));
+    let is_settled = !rule.has_hint() && priced.iter().any(|(path, _)| path.access.is_point());
+    for (at, conjunct) in request.conjuncts().enumerate().filter(|_| !is_settled) {
+        if let Expr::Or(branches) = conjunct
+            && (rule.asks_for(Methods::BITMAP_SCAN)
+                || !priced.iter().any(|(path, _)| path.guaranteed.contains(&at)))
+        {
+            priced.extend(union(estimator, scan, branches, at));
+        }
+    }
+    if rule.asks_for(Methods::BITMAP_SCAN)
+        && !priced.iter().any(|(path, _)| method_of(&path.access) == Methods::BITMAP_SCAN)
+    {
+        let unions = single_unions(estimator, request).into_iter();
+        priced.extend(unions.filter(|(path, _)| rule.allows(&path.access)));
+    }
+    if is_guided && !priced.iter().any(|(path, _)| path.access.is_whole_table()) {
+        priced.push(whole_table());
+    }
+    priced
 }
 
 /// Zero unless the column cache can hold what a scan of the whole table needs.
@@ -201,8 +242,12 @@ fn paths(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimat
     } else {
         Vec::new()
     };
+    let may_cover = estimator.rule(scan).may_cover();
     let priced =
-        whole.into_iter().map(|path| (path, 0.0)).chain(skipping).map(|(path, in_gaps)| {
+        whole.into_iter().map(|path| (path, 0.0)).chain(skipping).map(|(mut path, in_gaps)| {
+            if let Access::Index { covering, .. } = &mut path.access {
+                *covering &= may_cover;
+            }
             let cost = path_cost(estimator, request, &path, in_gaps);
             (path, cost)
         });
@@ -347,7 +392,7 @@ fn union(
     if branches.len() > UNION_RANGES_MAX {
         return None;
     }
-    let (mut ranges, mut cost) = (Vec::new(), Estimate::default());
+    let (mut ranges, mut cost, rule) = (Vec::new(), Estimate::default(), estimator.rule(scan));
     for branch in branches {
         let own = Scan {
             table: scan.table,
@@ -358,7 +403,7 @@ fn union(
         };
         let request = Request { needs_rows: true, ..Request::new(&own, Wanted::default()) };
         let narrow = paths(estimator, &request).into_iter().filter(|(path, _)| {
-            !path.used.is_empty() && !matches!(path.access, Access::Inverted(_))
+            is_range(path) && indexes_of(&path.access).into_iter().all(|own| rule.may_combine(own))
         });
         let (path, estimate) = narrow.min_by(|a, b| a.1.total.total_cmp(&b.1.total))?;
         ranges.push(path.into_range()?);
@@ -367,6 +412,23 @@ fn union(
     }
     cost.startup = cost.total;
     Some((Path { used: vec![at], ..Path::new(Access::Union(ranges)) }, cost))
+}
+
+/// Whether it can be a branch of a union.
+fn is_range(path: &Path) -> bool {
+    !path.used.is_empty() && !matches!(path.access, Access::Inverted(_))
+}
+
+/// For a hint that asks for a bitmap scan where no indexes combine: each range alone, with its rows in the order of their keys.
+fn single_unions(estimator: &Estimator<'_>, request: &Request<'_>) -> Vec<(Path, Estimate)> {
+    let whole_rows = Request { needs_rows: true, wanted: Wanted::default(), ..*request };
+    let ranges = paths(estimator, &whole_rows).into_iter().filter(|(path, _)| is_range(path));
+    let as_union = |(path, cost): (Path, Estimate)| {
+        let used = path.used.clone();
+        let union = Path { used, ..Path::new(Access::Union(vec![path.into_range()?])) };
+        Some((union, cost.blocked(cost.rows, cost.rows * cost::HASHED_ROW)))
+    };
+    ranges.filter_map(as_union).collect()
 }
 
 /// `expr` with the scan's columns by ordinal and all others from `FOREIGN` on.

@@ -6,7 +6,6 @@ use crate::access::path::{self, Path};
 use crate::estimate::Estimator;
 use crate::logical::Scan;
 use plan::Access;
-use plan::optimize::Methods;
 use plan::physical::{Estimate, bounded};
 
 /// Finding the nearest partitions, and measuring the first rows.
@@ -39,17 +38,10 @@ pub(super) fn estimate(estimator: &Estimator<'_>, scan: &Scan, share: f64) -> Es
 }
 
 /// Adjusts the other paths, if one of them is through a vector index. They compute the distances of the `rows` that pass the filter.
-pub(super) fn price_rivals(
-    estimator: &Estimator<'_>,
-    rows: f64,
-    priced: &mut Vec<(Path, Estimate)>,
-) {
+pub(super) fn price_rivals(rows: f64, priced: &mut [(Path, Estimate)]) {
     let is_nearest = |path: &Path| matches!(path.access, Access::Nearest(_));
     if !priced.iter().any(|(path, _)| is_nearest(path)) {
         return;
-    }
-    if estimator.env.options.disabled.has(Methods::SEQ_SCAN) {
-        priced.retain(|(path, _)| !path.access.is_whole_table());
     }
     for (_, cost) in priced.iter_mut().filter(|(path, _)| !is_nearest(path)) {
         cost.total += rows.min(cost.rows) * DISTANCE;

@@ -9,6 +9,7 @@ use crate::logical::Scan;
 use catalog::{IndexDescriptor, IndexState, TableDescriptor};
 use expr::Expr;
 use plan::conditions::reads;
+use plan::optimize::Methods;
 
 /// The gaps may hold at most this share of the rows.
 const UNCOMMON_SHARE_MAX: f64 = 0.1;
@@ -19,11 +20,14 @@ pub(super) fn paths(
     scan: &Scan,
     request: &path::Request<'_>,
 ) -> Vec<(Path, f64)> {
-    let path = |index| {
+    let rule = estimator.rule(scan);
+    let is_hinted =
+        rule.asks_for(Methods::INDEX_SCAN | Methods::INDEX_ONLY_SCAN | Methods::BITMAP_SCAN);
+    let path = |index: &IndexDescriptor| {
         let first = request.table.index_ordinals(index)[0];
         let (common, uncommon_share) = estimator.common_values(scan.cols.start + first)?;
-        let path =
-            (uncommon_share <= UNCOMMON_SHARE_MAX).then(|| request.skipping(index, common))?;
+        let pays = uncommon_share <= UNCOMMON_SHARE_MAX || (is_hinted && rule.prefers(index.id));
+        let path = pays.then(|| request.skipping(index, common))?;
         Some((path?, uncommon_share))
     };
     candidates(request.table, request.conjuncts).filter_map(path).collect()

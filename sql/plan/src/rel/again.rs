@@ -102,6 +102,7 @@ impl Rel {
                     let mut filter = filter.clone();
                     filter.map_columns(&|i| if i < width { i + start } else { i - width });
                     **right = Rel {
+                        label: None,
                         fields: [&right.fields[..], &found.fields].concat(),
                         node: RelNode::Join {
                             kind: JoinKind::Inner,

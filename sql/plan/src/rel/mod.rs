@@ -23,6 +23,7 @@
 //! ```
 
 pub(crate) mod again;
+pub(crate) mod label;
 mod same;
 pub(crate) mod walk;
 
@@ -32,6 +33,7 @@ use catalog::{Oid, TableDescriptor, VirtualTable};
 use core_domain::LockMode;
 use datum::ColumnType;
 use expr::{BoundFunction, Expr};
+use label::Label;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
@@ -44,6 +46,8 @@ pub struct Rel {
     pub fields: Vec<Field>,
     /// Where a LockRows above has to find it again.
     pub source: Option<SourceId>,
+    /// Of a leaf.
+    pub label: Option<Arc<Label>>,
 }
 
 datum::thread_safe!(Rel);
@@ -52,13 +56,13 @@ datum::thread_safe!(Rel);
 impl Clone for Rel {
     fn clone(&self) -> Self {
         let node = crate::stack::with_stack(|| self.node.clone());
-        Self { node, fields: self.fields.clone(), source: self.source }
+        Self { node, fields: self.fields.clone(), source: self.source, label: self.label.clone() }
     }
 }
 
 impl Rel {
     pub fn new(node: RelNode, fields: Vec<Field>) -> Self {
-        Self { node, fields, source: None }
+        Self { node, fields, source: None, label: None }
     }
 }
 

@@ -35,6 +35,7 @@ pub(crate) mod oltp;
 pub(crate) mod session;
 pub(crate) mod write;
 
+use crate::hints::Steerable;
 use crate::optimize::Plans;
 use crate::rel::{CteId, Rel};
 use catalog::Oid;
@@ -92,6 +93,8 @@ pub struct Planned {
     pub variables: Vec<usize>,
     /// The variable that holds the name of the cursor in WHERE CURRENT OF.
     pub cursor_variable: Option<usize>,
+    /// If it has hints, or the optimizer plans some of it.
+    pub steerable: Option<std::sync::Arc<Steerable>>,
 }
 
 /// A result column as RowDescription shows it.
@@ -220,6 +223,17 @@ impl WithPart {
 }
 
 impl Plan {
+    /// The query or write that it runs or explains, if it wraps one, and else itself.
+    pub fn innermost(&self) -> &Self {
+        match self {
+            Plan::Explain(explain) => explain.plan.plan.innermost(),
+            Plan::DeclareCursor(cursor) => &cursor.query.plan,
+            Plan::Copy(copy) if let CopyDirection::To { query } = &copy.direction => &query.plan,
+            Plan::Ddl(ddl) if let DdlPlan::CreateTableAs { query, .. } = &**ddl => &query.plan,
+            other => other,
+        }
+    }
+
     /// Whether it may change data or schema: refused in a read-only transaction (25006).
     pub fn writes(&self) -> bool {
         match self {
@@ -291,7 +305,11 @@ pub struct ExplainOptions {
     pub wal: bool,
     /// GENERIC_PLAN: the values of parameters are unknown.
     pub generic: bool,
+    /// Shows the outline of the plan.
+    pub hints: bool,
     pub format: ExplainFormat,
+    /// Of the explained statement.
+    pub query_id: i64,
 }
 
 /// PREPARE: the session binds `text` as it would bind a Parse message.

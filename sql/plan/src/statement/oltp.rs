@@ -7,6 +7,7 @@
 //! Only statements that leave nothing to choose, or that lock the rows of one table, take this way.
 
 use crate::access::Access;
+use crate::rel::label::Label;
 use crate::rel::{Field, RowLock, SortKey};
 use catalog::TableDescriptor;
 use expr::Expr;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 pub struct OltpPlan {
     /// `None` only with `Access::Values`.
     pub table: Option<Arc<TableDescriptor>>,
+    pub label: Option<Arc<Label>>,
     pub access: Access,
     /// Ordinals that filter, ties and project read: all that must be decoded. The row
     /// given to expressions has full width; other columns may be NULL in it.

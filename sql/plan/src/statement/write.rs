@@ -13,6 +13,7 @@
 
 use crate::access::Access;
 use crate::optimize::Plans;
+use crate::rel::label::Label;
 use crate::rel::{CteId, Field, Rel, SourceId};
 use catalog::{IndexId, TableDescriptor};
 use core_domain::LockMode;
@@ -334,8 +335,10 @@ pub enum TargetSource {
         /// The whole WHERE clause over the row, key conditions included, for the second look at a
         /// row whose key columns may have changed (after an index access).
         recheck: Option<Expr>,
-        /// Another index might be better: `Optimizer::choose_access` decides when the statement runs.
+        /// Another index might be better, or the statement has hints: `Optimizer::choose_target` decides when it runs.
         is_contested: bool,
+        label: Arc<Label>,
+        plans: Plans,
     },
     /// Rows of [row key columns in key order, or the hidden row id as int8][extra columns]. A target
     /// that appears more than once is changed once. `joined` is what gives the table's own rows, each beside those of

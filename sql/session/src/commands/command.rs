@@ -258,12 +258,13 @@ pub(crate) async fn explain_execute(
     let is_generic =
         options.generic || (is_forced && !options.analyze && params.iter().all(Datum::is_null));
     let text = format!(
-        "EXPLAIN (GENERIC_PLAN {is_generic}, ANALYZE {}, VERBOSE {}, COSTS {}, TIMING {}, SUMMARY {}, FORMAT {:?}) {}",
+        "EXPLAIN (GENERIC_PLAN {is_generic}, ANALYZE {}, VERBOSE {}, COSTS {}, TIMING {}, SUMMARY {}, HINTS {}, FORMAT {:?}) {}",
         options.analyze,
         options.verbose,
         options.costs.unwrap_or(true),
         options.timing.unwrap_or(options.analyze),
         options.summary.unwrap_or(options.analyze),
+        options.hints,
         options.format,
         executed_text(plan, &prepared)?,
     );

@@ -85,6 +85,8 @@ pub(crate) async fn start_queries_before(
     let taken = |name: String| session.portals.take(&name).map(|portal| (name, portal));
     let portals = Vec::from_iter(names.into_iter().filter_map(taken));
     let asked = (std::mem::take(&mut session.tells_columns), session.first_part);
+    // The pin is not for those queries, and their plans are not this statement's.
+    let own_plan = (session.meter.pin.take(), session.meter.planned.take());
     let mut result = Ok(());
     for (name, mut portal) in portals {
         if result.is_ok() {
@@ -93,6 +95,7 @@ pub(crate) async fn start_queries_before(
         session.portals.put_back(&name, portal);
     }
     (session.tells_columns, session.first_part) = asked;
+    (session.meter.pin, session.meter.planned) = own_plan;
     result
 }
 

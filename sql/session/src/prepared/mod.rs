@@ -196,6 +196,7 @@ impl Prepared {
             is_volatile_query: false,
             variables: Vec::new(),
             cursor_variable: None,
+            steerable: None,
         };
         let made_for = PlanKey {
             catalog: 0,

@@ -42,6 +42,7 @@ impl PointPlan {
         let Planned { plan: Plan::Oltp(plan), as_of: None, .. } = planned else { return None };
         let OltpPlan {
             table: Some(table),
+            label: _,
             access,
             columns: _,
             is_ordered: _,
@@ -90,7 +91,9 @@ impl PointPlan {
 
 /// For a query of one row that has only constants and parameters, such as a pool's `SELECT 1`: its columns.
 pub(crate) fn given_row(planned: &Planned) -> Option<Box<[Source]>> {
-    let Planned { plan: Plan::Oltp(plan), as_of: None, failure: None, .. } = planned else {
+    let Planned { plan: Plan::Oltp(plan), as_of: None, failure: None, steerable: None, .. } =
+        planned
+    else {
         return None;
     };
     let OltpPlan {

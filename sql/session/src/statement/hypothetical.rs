@@ -41,7 +41,7 @@ pub(super) async fn explain(
         return Err(SqlError::internal("EXPLAIN has become another statement"));
     };
     ctx.warn_of_ignored(&planned);
-    let lines = executor::explain::assuming(statement, &planned.uses, catalog, ctx).await?;
+    let lines = executor::explain::assuming(statement, &planned, catalog, ctx).await?;
     let rows = lines.into_iter().map(|line| vec![Datum::text(line)]).collect();
     let columns = prepared.columns.clone().unwrap_or_else(|| describe(&[]));
     Ok(Outcome::Rows { columns, rows: RowStream::ready_tagged(rows, "EXPLAIN") })

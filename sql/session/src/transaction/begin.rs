@@ -264,6 +264,9 @@ fn choose_partitions(
     params: &[Datum],
 ) -> Option<Box<ChosenLocks>> {
     let locks = plan.partition_locks.as_ref()?;
+    if session.effective.planner.disabled.has(plan::optimize::Methods::PARTITION_PRUNING) {
+        return None;
+    }
     let types = session.transaction_types();
     locks.choose(&plan.catalog, params, types, &session.planning_limits()).map(Box::new)
 }
@@ -527,7 +530,8 @@ fn exec_context(
         sequence_order: session.sequence_order(),
         runs_at_once: session.first_part.is_none(),
     };
-    Ok(Arc::new(ExecContext {
+    let ctx = Arc::new(ExecContext {
+        steering: super::steering::begin(session, &plan.planned),
         host: Arc::new(facts),
         database: session.database.oid,
         schemas: plan.authority.schemas.clone(),
@@ -555,7 +559,11 @@ fn exec_context(
         own_codes: None,
         unordered_scans: 0.into(),
         displaced: session.txn.displaced.clone(),
-    }))
+    });
+    if ctx.steering.as_ref().is_some_and(|steering| steering.must_check_pin()) {
+        executor::explain::check_pin(&plan.planned.plan, &ctx);
+    }
+    Ok(ctx)
 }
 
 impl VersionedPlan {

@@ -15,6 +15,7 @@
 //! sequence_checks.rs   that proof for sequences
 //! settle.rs            takes the locks that online schema changes have put off
 //! statistics.rs        stores the results of ANALYZE at COMMIT
+//! steering.rs          a statement's pin and hints
 //! suspended.rs         the next rows of a query with volatile functions
 //! two_phase.rs         PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED
 //! used_definitions.rs  that proof for routines, types and views
@@ -34,6 +35,7 @@ pub(crate) mod recent;
 mod sequence_checks;
 pub(crate) mod settle;
 mod statistics;
+mod steering;
 pub(crate) mod suspended;
 pub(crate) mod two_phase;
 mod used_definitions;

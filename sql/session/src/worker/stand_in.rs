@@ -83,6 +83,7 @@ pub(super) fn stand_in(
         listed_catalog: None,
         unseen: None,
         displaced: None,
+        steering: None,
         profile: start.is_profiled.then(Arc::default),
     };
     Ok((Arc::new(context), core))

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// One parsed statement.
 #[derive(Clone, Debug)]
 pub struct Statement {
-    /// Its own text, without its neighbours and the semicolon.
+    /// Its own text, without its neighbours and the semicolon. It includes the comment with its hints, so that the text decides the plan.
     pub text: Arc<str>,
     /// Characters of the whole query string before `text`: added to positions of errors.
     pub offset: u32,
@@ -20,6 +20,8 @@ pub struct Statement {
     /// Warnings about options that the parser has dropped.
     pub ignored: Vec<String>,
     pub scope: Option<RoutineScope>,
+    /// What stands between `/*+` and `*/`.
+    pub hints: Option<Arc<str>>,
 }
 
 datum::thread_safe!(Statement);

@@ -86,6 +86,8 @@ pub enum Stmt {
         verbose: bool,
     },
     Checkpoint,
+    /// Of a library that is built in.
+    Load,
     /// Of the one that is built in.
     Type(Box<super::TypeStmt>),
     Extension(super::ExtensionStmt),
@@ -275,6 +277,8 @@ pub struct ExplainWords {
     pub analyze: bool,
     pub verbose: bool,
     pub format: Option<ExplainFormat>,
+    /// Of the explained statement.
+    pub query_id: i64,
 }
 
 #[derive(Clone, Debug, PartialEq)]

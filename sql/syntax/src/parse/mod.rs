@@ -58,6 +58,7 @@ mod xml;
 use crate::ast::{Statement, Stmt};
 use crate::error::{Interrupt, Result};
 use crate::fingerprint::Fingerprint;
+use crate::hint_comment;
 use crate::lexer::{Tok, tokenize, tokenize_interruptible};
 use cursor::Parser;
 use options::TableOptionRules;
@@ -106,6 +107,7 @@ pub fn parse_one(sql: &str, rules: TableOptionRules) -> Result<Statement> {
             as_of: None,
             scope: None,
             ignored: Vec::new(),
+            hints: None,
         }),
         1 => Ok(statements.remove(0)),
         _ => Err(sql_error::SqlError::syntax(
@@ -166,14 +168,28 @@ impl Parser<'_> {
     ) -> Result<Statement> {
         let outer = self.base;
         let (first, start) = (self.at, self.token().start);
+        let leading = hint_comment::find(self.sql, self.tokens, first..first);
+        let start = leading.map_or(start, |comment| comment.start);
         self.base = start;
         let outer_as_of = self.as_of.take();
         let ignored_before = self.ignored.len();
-        let ast = self.nested(statement)?;
+        let mut ast = self.nested(statement)?;
         let as_of = std::mem::replace(&mut self.as_of, outer_as_of);
         self.base = outer;
+        let found = hint_comment::find(self.sql, self.tokens, first..self.at);
+        let end = self.previous_end().max(found.as_ref().map_or(0, |comment| comment.end));
+        let comment = found.map(|comment| &self.sql[comment]);
+        let hints: Option<Arc<str>> = comment.map(|comment| hint_comment::content(comment).into());
+        if let (Stmt::Prepare { statement, .. }, Some(comment)) = (&mut ast, comment)
+            && statement.hints.is_none()
+        {
+            // At the end of its text, the comment moves no position.
+            statement.text = format!("{} {comment}", statement.text).into();
+            statement.hints.clone_from(&hints);
+        }
         Ok(Statement {
-            text: self.sql[start..self.previous_end()].into(),
+            text: self.sql[start..end].into(),
+            hints,
             offset: self.positions.of(start) - 1,
             fingerprint: Fingerprint::of(self.sql, &self.tokens[first..self.at]),
             ast: Arc::new(ast),

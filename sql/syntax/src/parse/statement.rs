@@ -55,6 +55,14 @@ impl Parser<'_> {
             "call" => self.call_statement(),
             "do" => self.do_statement(),
             "import" => self.unsupported("IMPORT FOREIGN SCHEMA"),
+            "load"
+                if let Tok::Str(library) = self.peek_at(1)
+                    && library.trim_start_matches("$libdir/") == "pg_hint_plan" =>
+            {
+                self.advance();
+                self.advance();
+                Ok(Stmt::Load)
+            }
             "load" => self.unsupported("LOAD"),
             "merge" => Ok(Stmt::Merge(Box::new(self.merge(None)?))),
             "reassign" => self.reassign_owned(),

@@ -4,6 +4,7 @@ use super::cursor::Parser;
 use super::options::KEY_ORDER;
 use crate::ast::{CopySource, CopyStmt, ExplainWords, Ident, ObjectName, OptionValue, Stmt};
 use crate::error::Result;
+use crate::fingerprint::Fingerprint;
 use crate::lexer::Tok;
 use crate::locks::TableLockMode;
 use crate::options::{CopyTarget, ObjectKind};
@@ -26,8 +27,13 @@ const VACUUM_OPTIONS: [&str; 11] = [
 impl Parser<'_> {
     pub(super) fn explain(&mut self) -> Result<Stmt> {
         self.expect_word("explain")?;
-        let mut options =
-            ExplainWords { options: Vec::new(), analyze: false, verbose: false, format: None };
+        let mut options = ExplainWords {
+            options: Vec::new(),
+            analyze: false,
+            verbose: false,
+            format: None,
+            query_id: 0,
+        };
         if self.peek() == &Tok::LParen && !self.at_query() {
             let list = self.option_list()?.into_iter();
             options.options =
@@ -36,7 +42,9 @@ impl Parser<'_> {
             options.analyze = self.accept_one_of(&["analyze", "analyse"]).is_some();
             options.verbose = self.accept_word("verbose");
         }
+        let first = self.at;
         let statement = Box::new(self.nested(|p| p.statement())?);
+        options.query_id = Fingerprint::of(self.sql, &self.tokens[first..self.at]).id;
         Ok(Stmt::Explain { options, statement })
     }
 

@@ -49,8 +49,7 @@ pub fn shared_scan<'n>(
     node: &'n Arc<Node>,
     context: &QueryContext,
 ) -> Option<(&'n Arc<Node>, usize)> {
-    let settings = context.exec.host.effective();
-    let cost_min = settings.planner.parallel_cost()? as f64;
+    let cost_min = context.exec.planner().parallel_cost()? as f64;
     // Every copy should have work for half of what makes a plan parallel.
     let worthwhile =
         if cost_min > 0.0 { (2.0 * node.estimate.total / cost_min) as usize } else { usize::MAX };

@@ -8,7 +8,7 @@ use crate::state::Binder;
 use catalog::TableDescriptor;
 use datum::{Datum, SqlType};
 use expr::Expr;
-use plan::{Field, Rel, RelNode};
+use plan::{Field, Label, Rel, RelNode};
 use std::sync::Arc;
 use syntax::Result;
 use syntax::ast::{ObjectName, TableAlias};
@@ -23,7 +23,7 @@ pub(super) fn with_descendants(
     only: bool,
     has_xmin: bool,
 ) -> Result<Source> {
-    let Source { rel: Rel { mut fields, .. }, mut scope } =
+    let Source { rel: Rel { mut fields, label, .. }, mut scope } =
         stored_table(binder, parent, name, alias, false)?;
     scope.add_system_column("tableoid", Expr::column(fields.len() + 1, SqlType::Oid));
     fields.extend([
@@ -36,6 +36,10 @@ pub(super) fn with_descendants(
     for table in tables {
         binder.resolver.grow(table.columns.len() + fields.len())?;
         let (mut input, width) = (table_scan(table, true), table.columns.len());
+        input.label = label.as_deref().map(|label| {
+            let (parent, is_continuation) = (Some(parent.clone()), !arms.is_empty());
+            Arc::new(Label { parent, is_continuation, ..label.clone() })
+        });
         if has_xmin {
             add_xmin(&mut input, table);
         }

@@ -442,6 +442,7 @@ fn aliased(
     if let Some(alias) = alias {
         let columns = scope.star.clone();
         scope.tables.push(ScopeTable::item(&alias.name, columns));
+        rel.set_alias(&alias.name.name);
     }
     let mut source = Source { rel, scope };
     name_record_fields(binder, &mut source)?;

@@ -235,7 +235,13 @@ fn in_body<'a, T>(
     }
     binder.resolver.grow(routine.body.len() / 8)?;
     let statements = body_statements(routine).unwrap_or_default();
-    let [syntax::Statement { ast, as_of: None, .. }] = &statements[..] else { return Ok(None) };
+    let [syntax::Statement { ast, as_of: None, hints, .. }] = &statements[..] else {
+        return Ok(None);
+    };
+    if hints.is_some() && routine.returns_set {
+        // They count only in a statement of its own.
+        return Ok(None);
+    }
     let Stmt::Query(query) = &**ast else { return Ok(None) };
     let path =
         routine.standard_body.as_ref().map_or(binder.context.search_path, |own| &own.search_path);

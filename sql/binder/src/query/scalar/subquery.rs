@@ -238,7 +238,8 @@ fn run_first(binder: &mut Binder<'_>, number: usize) -> Option<Expr> {
         right = Rel::new(array, fields);
     }
     // Only a cancellation fails here, and the statement meets that again.
-    binder.values.push(query_plan(right, binder.context, binder.resolver.ctx).ok()?);
+    let plan = query_plan(right, binder).ok()?;
+    binder.values.push(plan);
     binder.level().subqueries[number].placed = true;
     binder.free_param = Some(free + 1);
     Some(Expr::Param { index: free, ty, position: Position(None) })

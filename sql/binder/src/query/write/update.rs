@@ -201,7 +201,10 @@ fn find_targets(binder: &mut Binder<'_>, target: &Target, clauses: &Clauses<'_>)
             let conjuncts = recheck.clone().map(Expr::into_conjuncts).unwrap_or_default();
             let Choice { access, filter, is_contested, .. } =
                 access_without_statistics(table, conjuncts, &[], binder.context);
-            TargetSource::Keys { access, filter, recheck, is_contested }
+            let alias = clauses.alias.map_or(clauses.name.name(), |alias| &alias.name);
+            let (label, plans) = (plan::Label::new(alias).into(), Plans::default());
+            let is_contested = is_contested || binder.is_hinted;
+            TargetSource::Keys { access, filter, recheck, is_contested, label, plans }
         }
         None => {
             let (rel, joined) = restricted_join(binder, rel, id, conditions)?;
