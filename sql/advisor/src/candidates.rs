@@ -39,8 +39,7 @@ impl Shape {
 
     /// An ordered index on plain columns.
     pub fn of_columns(table: Oid, names: impl Iterator<Item = String>) -> Self {
-        let key = |name: String| Key { sql: quote_identifier(&name).into(), columns: vec![name] };
-        Self::btree(table, names.map(|name| ascending(&key(name))).collect())
+        Self::btree(table, names.map(|name| ascending(&column_key(name))).collect())
     }
 
     /// The names of the columns that its entries depend on.
@@ -162,7 +161,8 @@ impl<'a> Generator<'a> {
     ) -> Vec<Shape> {
         let is_tested = |key: &Key| predicate.is_some_and(|(_, tested)| tested == key);
         let mut equal = Vec::from_iter(need.equal.iter().filter(|key| !is_tested(key)));
-        equal.sort_by_key(|key| Reverse(self.fixed_by.get(&(table.oid, *key))));
+        let ordinal = |key: &Key| table.column_named(key.columns.first()?).map(|(at, _)| at);
+        equal.sort_by_key(|key| (Reverse(self.fixed_by.get(&(table.oid, *key))), ordinal(key)));
         let mut all = Vec::from_iter(equal.iter().map(|key| vec![ascending(key)]));
         equal.truncate(EQUAL_KEYS_MAX);
         let prefix = Vec::from_iter(equal.into_iter().map(ascending));
@@ -182,8 +182,14 @@ impl<'a> Generator<'a> {
             // It may serve statements that fix other keys, too.
             all.push(tail);
         }
-        // A partial index needs some key.
-        all.extend(predicate.map(|(_, key)| vec![ascending(key)]));
+        if let Some((_, tested)) = predicate {
+            // A partial index needs some key. The optimizer would count a condition on the tested one twice.
+            let first = table
+                .row_key_ordinals()
+                .first()
+                .map(|at| column_key(table.columns[*at].name.clone()));
+            all.push(vec![ascending(first.as_ref().unwrap_or(tested))]);
+        }
         all.retain(|keys| {
             !keys.is_empty() && (predicate.is_some() || !begins_row_key(table, keys))
         });
@@ -204,6 +210,10 @@ impl<'a> Generator<'a> {
         let keys = vec![ascending(&Key { sql, ..key.clone() })];
         Some(Shape { method, ..Shape::btree(table.oid, keys) })
     }
+}
+
+fn column_key(name: String) -> Key {
+    Key { sql: quote_identifier(&name).into(), columns: vec![name] }
 }
 
 fn ascending(key: &Key) -> Ordered {

@@ -15,6 +15,10 @@ use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A read is unselective from this share of its table on, if that is also this many rows.
+const SELECTIVE_SHARE_MAX: f64 = 0.03;
+const SELECTIVE_ROWS: f64 = 200.0;
+
 pub(crate) struct Planner<'a> {
     pub database: Database<'a>,
     pub budget: &'a dyn Budget,
@@ -36,6 +40,8 @@ pub(crate) struct Priced {
     pub cost: f64,
     /// The OIDs of the indexes that it reads.
     pub indexes: BTreeSet<Oid>,
+    /// Those of them through which it reads a large share of a table, in no wanted order.
+    pub unselective: BTreeSet<Oid>,
 }
 
 pub(crate) type Listener<'a> = &'a dyn Fn(AccessRequest<'_>, &EvalContext<'_>);
@@ -218,7 +224,8 @@ impl Pricer<'_> {
         let mut open = vec![&root];
         while let Some(node) = open.pop() {
             if let Op::Read(read) = &node.op {
-                self.note_indexes(&read.table, &read.access);
+                let unordered = if read.keeps_order { 0.0 } else { node.estimate.rows };
+                self.note_indexes(&read.table, &read.access, unordered);
             }
             open.extend(node.inputs());
         }
@@ -229,7 +236,7 @@ impl Pricer<'_> {
         let Some(table) = &read.table else { return };
         let estimate = match self.is_listening {
             true => self.chosen(table, read.filter.as_ref()),
-            false => self.given(table, &read.access, read.filter.as_ref()),
+            false => self.given(table, &read.access, read.filter.as_ref(), read.is_ordered),
         };
         let count = |expr: &Option<Expr>| {
             let known =
@@ -252,7 +259,7 @@ impl Pricer<'_> {
         if let TargetSource::Keys { access, filter, recheck, is_contested, .. } = source {
             let estimate = match *is_contested || self.is_listening {
                 true => self.chosen(&write.table, recheck.as_ref()),
-                false => self.given(&write.table, access, filter.as_ref()),
+                false => self.given(&write.table, access, filter.as_ref(), false),
             };
             self.priced.cost += estimate.total;
         }
@@ -264,7 +271,7 @@ impl Pricer<'_> {
         let conjuncts = condition.map(|own| self.optimizer.decided(table, own, self.env));
         let choice =
             self.optimizer.choose_access(table, conjuncts.unwrap_or_default(), &[], self.env);
-        self.note_indexes(table, &choice.access);
+        self.note_indexes(table, &choice.access, choice.estimate.rows);
         choice.estimate
     }
 
@@ -273,12 +280,15 @@ impl Pricer<'_> {
         table: &Arc<TableDescriptor>,
         access: &Access,
         filter: Option<&Expr>,
+        is_ordered: bool,
     ) -> Estimate {
-        self.note_indexes(table, access);
-        self.optimizer.estimate_access(table, access, filter, self.env)
+        let estimate = self.optimizer.estimate_access(table, access, filter, self.env);
+        self.note_indexes(table, access, if is_ordered { 0.0 } else { estimate.rows });
+        estimate
     }
 
-    fn note_indexes(&mut self, table: &TableDescriptor, access: &Access) {
+    /// `unordered`: how many rows the access finds, unless their order is wanted.
+    fn note_indexes(&mut self, table: &TableDescriptor, access: &Access, unordered: f64) {
         let ids = match access {
             Access::Values(_) | Access::PkGet { .. } => Vec::new(),
             Access::Index { range, .. } => vec![range.index],
@@ -286,7 +296,11 @@ impl Pricer<'_> {
             Access::Inverted(scan) => scan.search.matches().iter().map(|own| own.index).collect(),
             Access::Nearest(scan) => vec![scan.index],
         };
-        let indexes = ids.into_iter().filter_map(|id| table.index_by_id(id));
-        self.priced.indexes.extend(indexes.map(|index| index.oid));
+        let oids = ids.iter().filter_map(|id| Some(table.index_by_id(*id)?.oid));
+        self.priced.indexes.extend(oids.clone());
+        let is_large = |rows: f64| unordered > SELECTIVE_ROWS.max(SELECTIVE_SHARE_MAX * rows);
+        if self.env.tables.statistics(table).is_some_and(|known| is_large(known.rows)) {
+            self.priced.unselective.extend(oids);
+        }
     }
 }

@@ -162,9 +162,17 @@ impl Search<'_> {
                 }
                 own.extend(self.candidate(shape, at)?);
             }
-            if let Some(plan) = self.plan(at, &own)?.filter(|plan| plan.cost < self.targets[at]) {
+            while let Some(plan) = self.plan(at, &own)?.filter(|plan| plan.cost < self.targets[at])
+            {
+                // The optimizer prices a scan of a whole table as if the column cache might be cold. Against a warm one, such
+                // an index gains nothing.
+                if !own.is_disjoint(&plan.unselective) {
+                    own = &own - &plan.unselective;
+                    continue;
+                }
                 self.choice.extend(own.intersection(&plan.indexes));
                 (self.targets[at], self.plans[at]) = (plan.cost, plan);
+                break;
             }
         }
         Ok(())

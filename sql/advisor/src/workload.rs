@@ -182,8 +182,23 @@ fn parse(recorded: &Recorded, planner: &Planner<'_>) -> SqlResult<Parsed> {
         values.push(value.transpose()?.unwrap_or(Datum::Null));
         param_types.push(ty);
     }
-    let syntax = planner.parse(&recorded.text)?;
+    let syntax =
+        planner.parse(&recorded.text).or_else(|error| match first_row(&recorded.text) {
+            Some(shorter) => planner.parse(shorter),
+            None => Err(error),
+        })?;
     Ok(Parsed { syntax, author: recorded.author.clone(), param_types, values })
+}
+
+/// An INSERT up to the end of its first row. One with many rows is too long to be kept, or to be recorded in full.
+fn first_row(text: &str) -> Option<&str> {
+    let is_insert = text.get(..6)?.eq_ignore_ascii_case("insert");
+    let ends_row = |at: &usize| {
+        let rest = text[at + 1..].trim_start().strip_prefix(',');
+        rest.is_some_and(|rest| rest.trim_start().starts_with('('))
+    };
+    let end = text.match_indices(')').map(|(at, _)| at).find(ends_row)?;
+    is_insert.then(|| &text[..=end])
 }
 
 fn collect_writes(plan: &Plan, recorded: &Recorded, writes: &mut Vec<Write>) {
