@@ -42,7 +42,7 @@ export function advice(database) {
 }
 
 function columns() {
-  const link = (id, at) => [" ", h("a", { href: `#/statements/${id}`, title: `Query id ${id}` }, `[${at + 1}]`)];
+  const link = (id, at) => [" ", h("a", { href: `#/statements/${id}`, title: `Query id ${id}` }, `Statement ${at + 1}`)];
   const advised = (row) => [
     h("code", `${row.statement};`),
     h("p.muted", row.reason, row.unused_since && ` Counted since ${format.moment(row.unused_since)}.`, row.queryids.slice(0, LINKS_MAX).map(link)),
