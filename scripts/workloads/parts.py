@@ -3,6 +3,7 @@
 import importlib
 from collections.abc import Callable
 
+import advice
 import ageing
 import applications
 import backlog
@@ -106,6 +107,7 @@ STANDARD: dict[str, Part] = {
 ONLY_IF_NAMED: dict[str, Part] = {
     "everyday": on_new_servers(everyday.run),
     "ageing": ageing.run,
+    "advice": advice.run,
     "backlog": backlog.run,
     "edge": edge_backlog.run,
     "edges": edge_cost.run,
