@@ -197,6 +197,27 @@ fn nodes_tables_and_the_network_are_shown_and_the_history_survives_a_restart() {
     browser.type_into("input[type=search]", "nothing");
     browser.wait_for("main", "No table matches");
 
+    let twins = format!(
+        "CREATE INDEX twin ON orders (text)\nDROP INDEX by_sign\nANALYZE orders\nALTER TABLE orders RENAME id TO \"{MARKUP}\"\n\
+         SELECT text FROM orders WHERE abs(\"{MARKUP}\") = 7"
+    );
+    ask(&nodes[1].server(), &twins).0.unwrap();
+    until(
+        "the node knows the new name",
+        &server,
+        &format!("SELECT \"{MARKUP}\" FROM orders LIMIT 1"),
+        |_| true,
+    );
+    browser.click("nav a[data-page=advice]");
+    browser.wait_for(
+        "tbody",
+        &format!("CREATE INDEX ON public.orders USING btree (abs(\"{MARKUP}\"))"),
+    );
+    browser.wait_for("tbody", "DROP INDEX public.twin;");
+    browser.click("tbody a");
+    browser.wait_for(".footer", "1 of");
+    browser.wait_for("a.query", "WHERE abs(");
+
     browser.click("nav a[data-page=node]");
     browser.click("a[href='#/node/2']");
     browser.wait_for("h1", "Node 2");

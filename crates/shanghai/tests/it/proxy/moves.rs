@@ -237,7 +237,11 @@ fn a_statement_in_flight_takes_effect_once() {
 #[test]
 fn what_cannot_be_repeated_or_moved_closes_the_session() {
     let mut cluster = Cluster::start(TABLES);
-    for state in ["CREATE TEMP TABLE scratch (a int)", "SELECT pg_advisory_lock(1)"] {
+    for state in [
+        "CREATE TEMP TABLE scratch (a int)",
+        "SELECT pg_advisory_lock(1)",
+        "CREATE EXTENSION hypopg; SELECT hypopg_create_index('CREATE INDEX ON orders (note)')",
+    ] {
         let mut session = cluster.connect();
         session.run(state);
         cluster.after(Failure::Kill, || session.fails("SELECT 1", "57P01"));
@@ -247,7 +251,7 @@ fn what_cannot_be_repeated_or_moved_closes_the_session() {
         "DO $$ BEGIN INSERT INTO orders (note) VALUES ('once'); COMMIT; PERFORM nap(); END $$";
     assert_eq!(cluster.during(Failure::Kill, &mut session, twice).unwrap_err().sqlstate, "08007");
     assert_eq!(cluster.connect().run("SELECT count(*) FROM orders")[0], "1");
-    assert_eq!(cluster.proxy.metric("closed_sessions_total", ""), 3);
+    assert_eq!(cluster.proxy.metric("closed_sessions_total", ""), 4);
 }
 
 #[test]
