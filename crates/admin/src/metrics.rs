@@ -47,10 +47,10 @@ pub(crate) fn collect(node: Option<&Node>) -> Vec<MetricFamily> {
     let mut families = ProcessCollector::for_self().collect();
     families.extend(cpu_time().map(|time| family(&[time])));
     if let Some(node) = node {
-        let samples = samples(node);
+        let mut samples = samples(node);
+        samples.extend(resource_samples(node));
         families.extend(samples.chunk_by(|a, b| a.name == b.name).map(family));
         families.extend(node.server.metrics().collect());
-        families.extend(node.server.resource_metrics());
         families.extend(node.store.metrics());
         families.extend(node.evaluator.metrics());
         families.extend(node.transport.metrics());
@@ -106,6 +106,40 @@ fn family(samples: &[Metric]) -> MetricFamily {
     family.set_field_type(samples[0].kind);
     family.set_metric(metrics.collect());
     family
+}
+
+/// Metrics need no login, so roles and databases go by their OIDs.
+fn resource_samples(node: &Node) -> Vec<Metric> {
+    let mut samples = Vec::new();
+    for (id, used, disk_bytes) in node.server.use_of_limited_groups() {
+        let bytes = |resource: &str, bytes: u64| {
+            let help = "Its memory and spill files on this node, and its size in the cluster.";
+            Metric::gauge("shanghai_resource_bytes", help, bytes as f64).label("resource", resource)
+        };
+        let own = [
+            Metric::counter(
+                "shanghai_resource_cpu_seconds_total",
+                "Processor time of the statements of a role or database that has a limit.",
+                used.cpu_nanos as f64 / 1e9,
+            ),
+            Metric::counter(
+                "shanghai_resource_held_back_seconds_total",
+                "Time that its sessions have waited because of weights.",
+                used.held_back_nanos as f64 / 1e9,
+            ),
+            Metric::counter(
+                "shanghai_resource_refusals_total",
+                "Statements that its limits have refused.",
+                used.refusals as f64,
+            ),
+            bytes("memory", used.memory_bytes),
+            bytes("spill", used.spill_bytes),
+        ];
+        let own = own.into_iter().chain(disk_bytes.map(|own| bytes("disk", own)));
+        samples.extend(own.map(|sample| sample.label("kind", id.kind()).label("oid", id.oid())));
+    }
+    samples.sort_by_key(|sample| sample.name);
+    samples
 }
 
 /// Values that are read from the components at the time of the scrape.

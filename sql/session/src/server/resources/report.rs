@@ -10,7 +10,6 @@ use core_domain::Feature;
 use sql_base::resources::{GroupId, GroupUse, Limit};
 use std::collections::{BTreeMap, BTreeSet};
 use system_tables::ResourceUseInfo;
-use telemetry::metrics::{self, MetricFamily};
 
 /// Of the groups that have a limit, only so many have metrics.
 const GROUPS_WITH_METRICS_MAX: usize = 100;
@@ -57,44 +56,17 @@ impl Server {
         (infos.collect(), unheard)
     }
 
-    /// This node's figures. Metrics need no login, so they have OIDs and no names.
-    pub fn resource_metrics(&self) -> Vec<MetricFamily> {
-        const LABELS: &[&str] = &["kind", "oid"];
-        let cpu = metrics::counter_by(
-            "shanghai_resource_cpu_milliseconds_total",
-            "Processor time of the statements of a role or database that has a limit.",
-            LABELS,
-        );
-        let held_back = metrics::counter_by(
-            "shanghai_resource_held_back_milliseconds_total",
-            "Time that its sessions have waited because of weights.",
-            LABELS,
-        );
-        let refusals = metrics::counter_by(
-            "shanghai_resource_refusals_total",
-            "Statements that its limits have refused.",
-            LABELS,
-        );
-        let bytes = metrics::gauge_by(
-            "shanghai_resource_bytes",
-            "Its memory and spill files on this node, and its measured size in the cluster.",
-            &["kind", "oid", "resource"],
-        );
+    /// For metrics: this node's figures of the first few groups that have a limit, and the measured size of those with a disk limit.
+    pub fn use_of_limited_groups(&self) -> Vec<(GroupId, GroupUse, Option<u64>)> {
         let resources = &self.shared.resources;
-        let report = resources.report();
-        for (id, (_, limits)) in resources.limits().into_iter().take(GROUPS_WITH_METRICS_MAX) {
-            let (used, oid) = (report.get(&id).copied().unwrap_or_default(), id.oid().to_string());
-            let labels = [id.kind(), oid.as_str()];
-            cpu.with_label_values(&labels).inc_by(used.cpu_nanos / 1_000_000);
-            held_back.with_label_values(&labels).inc_by(used.held_back_nanos / 1_000_000);
-            refusals.with_label_values(&labels).inc_by(used.refusals);
-            let disk = limits.disk_bytes.map(|_| ("disk", resources.group(id).disk_bytes()));
-            let held = [("memory", used.memory_bytes), ("spill", used.spill_bytes)];
-            for (resource, value) in held.into_iter().chain(disk) {
-                bytes.with_label_values(&[labels[0], labels[1], resource]).set(value as i64);
-            }
-        }
-        metrics::collect(&[&cpu, &held_back, &refusals, &bytes])
+        let (report, limits) = (resources.report(), resources.limits());
+        // Databases come first, since `ALTER ROLE ALL` may limit thousands of roles.
+        let groups = limits.into_iter().rev().take(GROUPS_WITH_METRICS_MAX);
+        let figures = groups.map(|(id, (_, limits))| {
+            let disk_bytes = limits.disk_bytes.map(|_| resources.group(id).disk_bytes());
+            (id, report.get(&id).copied().unwrap_or_default(), disk_bytes)
+        });
+        figures.collect()
     }
 }
 
