@@ -218,6 +218,13 @@ fn nodes_tables_and_the_network_are_shown_and_the_history_survives_a_restart() {
     browser.wait_for(".footer", "1 of");
     browser.wait_for("a.query", "WHERE abs(");
 
+    let limited = format!("CREATE ROLE \"{MARKUP}\"\nALTER ROLE \"{MARKUP}\" SET cpu_weight = 25");
+    ask(&server, &format!("{limited}\nALTER DATABASE shanghai SET disk_limit = '1kB'")).0.unwrap();
+    browser.click("nav a[data-page=resources]");
+    for shown in [MARKUP, "weight 25", "shanghai disk limit reached"] {
+        browser.wait_for("main", shown);
+    }
+
     browser.click("nav a[data-page=node]");
     browser.click("a[href='#/node/2']");
     browser.wait_for("h1", "Node 2");

@@ -64,6 +64,7 @@ mod recover;
 mod remote_reads;
 mod repair;
 mod repairs;
+mod resource_limits;
 mod resources;
 mod routines;
 mod saved_files;
