@@ -22,6 +22,7 @@ import expiry
 import failover
 import feeds
 import large
+import limits
 import memory
 import migrations
 import mixed
@@ -123,6 +124,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     "migrations": migrations.run,
     # A split by load would count as an election.
     "overload": on_new_servers(overload.run, nodes=3, flags=("--set", "range_requests_max=0")),
+    "limits": limits.run,
     "schema": schema.run,
     "feeds": feeds.run,
     "vectors": on_new_servers(WORKLOADS["vectors"]),
