@@ -320,6 +320,10 @@ impl Task {
                 let ticket = account.with_turns(now, |own| own.enqueue(class, waker.clone(), now));
                 self.consumer.begin_wait(ticket, waker);
                 self.ticket = Ticket::Waiting(ticket);
+                // If its turn has begun already, it has been woken, and goes to the back of the run queue.
+                if !self.consumer.is_awaited() {
+                    return Poll::Pending;
+                }
                 ticket
             }
         };
@@ -387,11 +391,9 @@ impl Task {
 
     fn pay(&mut self, elapsed: Duration, used: Duration, now: Instant) {
         let is_short = used < self.short_work_left;
-        // Long work pays for the time in which it has occupied a slot. Its share then holds even if other processes take some cores.
-        let time = match is_short {
-            true => used.mul_f64(SHORT_WORK_FACTOR),
-            false => elapsed.min(TURN_MAX).max(used),
-        };
+        // It pays at least for the time in which it has occupied a thread. Shares then hold even if other processes take some cores.
+        let caused = if is_short { used.mul_f64(SHORT_WORK_FACTOR) } else { used };
+        let time = elapsed.min(TURN_MAX).max(caused);
         self.short_work_left = self.short_work_left.saturating_sub(used);
         self.credit = self.credit.saturating_sub(time);
         let ticket = match self.ticket {

@@ -103,9 +103,14 @@ impl<T> Turns<T> {
     }
 
     /// Begins a turn and returns its ticket, if that takes no waiting.
+    ///
+    /// An account that wants more than its allowance always queues its new transactions. Each then holds a slot on its way through the
+    /// runtime's run queue, so that hundreds of short ones cannot fill that.
     pub fn try_begin(&mut self, class: Class, now: Instant) -> Option<u64> {
         self.advance(now);
-        (!self.has_waiters() && self.has_room(now)).then(|| {
+        let must_queue =
+            class == Class::New && self.is_limited() && self.demand > self.allowed_cores;
+        (!must_queue && !self.has_waiters() && self.has_room(now)).then(|| {
             self.tickets += 1;
             self.running.push(Turn { ticket: self.tickets, class, since: now });
             self.tickets
@@ -322,6 +327,18 @@ mod tests {
             order.push(name);
         }
         assert_eq!(order, "rncnncnnnc");
+    }
+
+    #[test]
+    fn new_transactions_queue_only_while_their_account_wants_more_than_it_gets() {
+        let (start, period) = (Instant::now(), 50 * MS);
+        for (used, is_queued) in [(period / 10, false), (period, true)] {
+            let mut turns = Turns::<()>::new(4.0, start);
+            turns.finish(None, Cost { time: used, is_short: true }, start);
+            turns.demand(period, start + period);
+            turns.allow(1.0, start + period);
+            assert_eq!(turns.try_begin(Class::New, start + period).is_none(), is_queued);
+        }
     }
 
     #[test]
