@@ -142,6 +142,9 @@ impl Connection {
                 // Or each renewal would restart the idle timeouts.
                 idle_since.get_or_insert_with(tokio::time::Instant::now);
             }
+            if !in_pipeline {
+                self.session.core().end_request();
+            }
             sql::await_client();
             let mut frame = match self.channel.take_frame()? {
                 Some(frame) => frame,

@@ -95,7 +95,7 @@ impl Session {
         PlanningLimits {
             core: &self.core,
             deadline: self.effective.statement_timeout.map(|limit| Instant::now() + limit),
-            was_cancelled: self.core.is_cancelled(),
+            was_cancelled: self.core.has_stale_cancel(),
         }
     }
 }

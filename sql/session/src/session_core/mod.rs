@@ -85,6 +85,8 @@ pub struct SessionCore {
     /// Set while a client's statement runs under `statement_timeout`.
     pub(crate) deadline: Deadline,
     cancelled: AtomicBool,
+    /// The cancel request came while the client's request was held back, so it is meant for that, even if no statement ran yet.
+    keeps_cancel: AtomicBool,
     terminated: AtomicBool,
     wake: Notify,
     pub(crate) activity: Mutex<Activity>,
@@ -209,6 +211,7 @@ impl SessionCore {
             nested_writes: AtomicU64::new(0),
             deadline: Deadline::at(None),
             cancelled: AtomicBool::new(false),
+            keeps_cancel: AtomicBool::new(false),
             terminated: AtomicBool::new(false),
             wake: Notify::new(),
             activity: Mutex::new(Activity {
@@ -348,6 +351,7 @@ impl SessionCore {
     }
 
     pub(crate) fn cancel(&self) {
+        self.keeps_cancel.fetch_or(self.consumer.is_held_back(), Ordering::Release);
         self.cancelled.store(true, Ordering::Release);
         self.wake.notify_waiters();
     }
@@ -371,9 +375,20 @@ impl SessionCore {
 
     /// A cancel request that came between statements is forgotten, as in PostgreSQL.
     pub fn clear_cancel(&self) {
-        if self.is_cancelled() {
+        if self.has_stale_cancel() {
             self.cancelled.store(false, Ordering::Release);
         }
+    }
+
+    /// To be asked before a statement is planned or run.
+    pub(crate) fn has_stale_cancel(&self) -> bool {
+        self.is_cancelled() && !self.keeps_cancel.load(Ordering::Acquire)
+    }
+
+    /// The client has its answer to a query or a pipeline.
+    #[inline]
+    pub fn end_request(&self) {
+        self.keeps_cancel.store(false, Ordering::Relaxed);
     }
 
     /// Returns when the running statement is to be cancelled.
