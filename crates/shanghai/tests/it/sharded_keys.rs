@@ -2,7 +2,7 @@
 
 use crate::consistency::{has_three_replicas, until};
 use crate::{binary, file, node};
-use testkit::{Major, NodeProcess, Server, output_of, overtime, psql, psql_file};
+use testkit::{Major, NodeProcess, Server, output_of, psql, psql_file};
 
 const SCRIPT: &str = "crates/shanghai/tests/it/sharded_keys.sql";
 
@@ -143,20 +143,9 @@ fn ascending_inserts_reach_several_leaders_also_after_truncate() {
             |count| count == "5",
         );
     }
-    // Leaders follow the workload, so all nodes write.
-    overtime::blocking_until(|| {
-        for server in &servers {
-            // A leader that moves may make it fail with 40001.
-            let insert = "INSERT INTO events SELECT FROM generate_series(1, 20)";
-            let outcome =
-                output_of(server.psql().args(["-X", "-v", "VERBOSITY=sqlstate", "-c", insert]));
-            assert!(
-                outcome.as_ref().err().is_none_or(|error| error.contains("40001")),
-                "{outcome:?}"
-            );
-        }
-        psql(&servers[0], &format!("SELECT count(DISTINCT leader_node) > 1 {of_shards}")).trim()
-            == "t"
+    let leaders = format!("SELECT count(DISTINCT leader_node) {of_shards}");
+    until("several nodes lead the shards", &servers[0], &leaders, |count| {
+        count == "2" || count == "3"
     });
     let newest =
         |key| psql(&servers[1], &format!("SELECT id FROM events ORDER BY {key} DESC LIMIT 50"));

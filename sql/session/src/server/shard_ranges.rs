@@ -5,6 +5,9 @@
 //! then ten minutes pass without such a minute     release the boundaries, so that small and cold ranges merge
 //! ```
 //!
+//! After its first split, the node deals the leaders out in turn. Placement would move them only at a high rate of requests, which
+//! large inserts never reach. From then on, placement alone moves them.
+//!
 //! Nothing is stored, so new storage after TRUNCATE, a rewrite or a restore needs no special care. Each node decides alone: if one
 //! releases what another needs, that one takes it again within a minute. A node that starts assumes that it holds all boundaries,
 //! so a crash leaves none behind.
@@ -14,7 +17,8 @@ use catalog::keys::IndexKeys;
 use catalog::temporary::is_temporary;
 use catalog::{Catalog, Oid, TableDescriptor};
 use core_domain::services::{Service, Tracker};
-use core_domain::{Key, KvResult, Span};
+use core_domain::{Key, NodeId, RangeId, Span};
+use sql_error::SqlResult;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -32,6 +36,7 @@ struct Sharded {
     /// When the window began, and the table's count of written rows then.
     window: (Instant, u64),
     has_split_in_window: bool,
+    has_dealt_leaders: bool,
     /// `None` once the boundaries are released.
     held_since: Option<Instant>,
 }
@@ -63,7 +68,7 @@ async fn follow(server: Weak<Server>, tracker: Tracker) {
         for (oid, table) in &mut tables {
             let written = server.shared.codes.usage.of(*oid).written_rows();
             let Some(action) = table.due(written, Instant::now()) else { continue };
-            match tracker.long_step(carry_out(action, &table.boundaries, &server)).await {
+            match tracker.long_step(carry_out(action, table, &server)).await {
                 Ok(()) => table.note(action, Instant::now()),
                 Err(error) => tracing::info!(
                     target: "sql::server::shard_ranges",
@@ -82,7 +87,7 @@ fn sharded_tables(catalog: &Catalog, mut known: BTreeMap<Oid, Sharded>) -> BTree
         let boundaries = Some(Vec::from_iter(keys)).filter(|own| !own.is_empty())?;
         let state = match known.remove(&table.oid) {
             Some(own) if own.boundaries == boundaries => own,
-            Some(own) => Sharded { boundaries, has_split_in_window: false, ..own },
+            Some(own) => Sharded { window: own.window, ..Sharded::new(boundaries, Instant::now()) },
             None => Sharded::new(boundaries, Instant::now()),
         };
         Some((table.oid, state))
@@ -90,22 +95,68 @@ fn sharded_tables(catalog: &Catalog, mut known: BTreeMap<Oid, Sharded>) -> BTree
     stored.filter_map(state).collect()
 }
 
-async fn carry_out(action: Action, boundaries: &[Key], server: &Server) -> KvResult<()> {
-    // One node would gain nothing, and would pay for commits over several ranges.
-    let is_alone = server.config.cluster_view.nodes().len() < 2;
-    for key in boundaries {
-        match action {
-            Action::Split if is_alone => {}
-            Action::Split => server.kv.split_at(key).await?,
-            Action::Release => server.kv.unsplit(&Span::point(key.clone())).await?,
+async fn carry_out(action: Action, table: &mut Sharded, server: &Server) -> SqlResult<()> {
+    match action {
+        // One node would gain nothing, and would pay for commits over several ranges.
+        Action::Split if server.config.cluster_view.nodes().len() < 2 => {}
+        Action::Split => {
+            for key in &table.boundaries {
+                server.kv.split_at(key).await?;
+            }
+            if !table.has_dealt_leaders {
+                table.has_dealt_leaders = deal_leaders(&table.boundaries, server).await?;
+            }
+        }
+        Action::Release => {
+            table.has_dealt_leaders = false;
+            for key in &table.boundaries {
+                server.kv.unsplit(&Span::point(key.clone())).await?;
+            }
         }
     }
     Ok(())
 }
 
+/// Gives the ranges that begin at `boundaries` to the nodes in turn, after the leader of the first shard. So nodes that do this at
+/// the same time agree. Returns whether it has placed them all.
+async fn deal_leaders(boundaries: &[Key], server: &Server) -> SqlResult<bool> {
+    let (rules, ranges) = (server.placement_rules().await?, server.ranges_of_all().await);
+    let mut nodes = server.config.cluster_view.nodes();
+    nodes.retain(|node| node.state == "live");
+    nodes.sort_unstable_by_key(|node| node.id);
+    let first = ranges.iter().find(|range| Some(&range.span.end) == boundaries.first());
+    let (mut previous, mut has_placed_all) = (first.and_then(|range| range.leader), true);
+    for key in boundaries {
+        let Some(range) = ranges.iter().find(|range| range.span.start == *key) else {
+            has_placed_all = false;
+            continue;
+        };
+        let admits = |locality: &str| {
+            rules.at(key).leader_localities.admit(&locality.parse().unwrap_or_default())
+        };
+        let fit =
+            nodes.iter().filter(|own| range.voters.contains(&own.id) && admits(&own.locality));
+        let fit = Vec::from_iter(fit.map(|node| node.id));
+        let Some(next) = fit.iter().find(|id| Some(**id) > previous).or(fit.first()) else {
+            continue;
+        };
+        previous = Some(*next);
+        if range.leader != previous {
+            has_placed_all &= server.kv.transfer_leader(RangeId(range.id), NodeId(*next)).await?;
+        }
+    }
+    Ok(has_placed_all)
+}
+
 impl Sharded {
     fn new(boundaries: Vec<Key>, now: Instant) -> Self {
-        Self { boundaries, window: (now, 0), has_split_in_window: false, held_since: Some(now) }
+        Self {
+            boundaries,
+            window: (now, 0),
+            has_split_in_window: false,
+            has_dealt_leaders: false,
+            held_since: Some(now),
+        }
     }
 
     /// `written` counts the table's rows since the node started, or since its statistics were reset.
