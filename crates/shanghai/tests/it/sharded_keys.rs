@@ -118,8 +118,12 @@ fn shards_survive_pg_dump_and_like() {
         ("early", "id", 6),
         ("late", "id", 6),
     ] {
-        let plan =
-            psql(&target, &format!("EXPLAIN SELECT {column} FROM {table} ORDER BY 1 LIMIT 1"));
+        let plan = psql(
+            &target,
+            &format!(
+                "SET enable_sort = off; EXPLAIN SELECT {column} FROM {table} ORDER BY 1 LIMIT 1"
+            ),
+        );
         assert!(plan.contains(&format!("Shards: {shards}")), "{table}.{column}: {plan}");
     }
 }
