@@ -10,7 +10,7 @@ use crate::outline::Choices;
 use crate::plain_conditions::plain;
 use crate::read::{self, skip_scans};
 use crate::steps::{Chosen, Hinted, as_written, cheapest};
-use crate::switches::Decider;
+use crate::switches::{Decider, keyset_parameters};
 use catalog::TableDescriptor;
 use expr::Expr;
 use plan::conditions::{has_switch, never_holds};
@@ -133,7 +133,7 @@ fn cheapest_access(estimator: &Estimator<'_>, scan: &Scan, order: &[SortKey]) ->
         || (may_be_computed && !order.is_empty())
         || (best.path.used.is_empty()
             && skip_scans::candidates(table, &scan.conjuncts).next().is_some())
-        || scan.conjuncts.iter().any(has_switch);
+        || scan.conjuncts.iter().any(|own| has_switch(own) || !keyset_parameters(own).is_empty());
     Choice {
         filter: best.filter(scan),
         estimate: best.estimate,

@@ -3,7 +3,7 @@
 //! ```text
 //! $1 IS NULL OR user_id = $1        CASE WHEN $1 THEN user_id = $2 ELSE true END
 //! user_id = coalesce($1, user_id)   ORDER BY CASE WHEN $1 = 'new' THEN created END
-//! user_id IS NOT DISTINCT FROM $1
+//! user_id IS NOT DISTINCT FROM $1   at > $1 OR (at = $2 AND id > $3), where $1 and $2 are one value
 //! ```
 //!
 //! No index answers these for all values. So a part that reads only parameters and constants is decided while planning, and the
@@ -20,12 +20,17 @@ use plan::stack::with_stack;
 use std::cell::RefCell;
 use std::sync::Arc;
 
+/// One for each column of a page's order.
+const KEYSET_BRANCHES_MAX: usize = 8;
+
 /// Something about the parameters that was so when the query was planned.
 pub(crate) enum Switch {
     /// `None` for NULL.
     Decided { condition: Expr, value: Option<bool> },
     /// The plan has this value in the parameter's place.
     Replaced { parameter: Expr, value: Datum },
+    /// Whether two parameters have one value. If so, the plan has the first in place of the second.
+    Repeated { parameters: [Expr; 2], is_same: bool },
     /// Whether the values in `expr` have let an index serve.
     Tried { expr: Expr, requirement: Arc<Requirement>, is_met: bool },
 }
@@ -38,6 +43,9 @@ impl Switch {
             }
             Self::Replaced { parameter, value } => {
                 value_of(parameter, eval).is_some_and(|own| is_identical(&own, value))
+            }
+            Self::Repeated { parameters, is_same } => {
+                have_one_value(parameters, eval) == Some(*is_same)
             }
             Self::Tried { expr, requirement, is_met } => {
                 requirement.met_with_values(expr, eval).is_some() == *is_met
@@ -112,6 +120,7 @@ impl<'a> Decider<'a> {
 
     fn conjunct(&self, conjunct: &mut Expr) {
         self.all_parts(conjunct);
+        self.keyset(conjunct);
         if let Some(decided) = self.null_safe_equality(conjunct) {
             *conjunct = decided;
         }
@@ -123,6 +132,21 @@ impl<'a> Decider<'a> {
             && !a.sql_type().is_record()
         {
             *conjunct = Expr::IsNull { arg: Box::new(a.clone()), negated: true };
+        }
+    }
+
+    /// A page's condition bounds an index only if its branches name one value. Drivers with `?`, and templates, send it twice.
+    fn keyset(&self, conjunct: &mut Expr) {
+        for parameters in keyset_parameters(conjunct) {
+            let Some(is_same) = have_one_value(&parameters, self.eval) else { continue };
+            if is_same {
+                conjunct.transform(&mut |part| {
+                    if *part == parameters[1] {
+                        part.clone_from(&parameters[0]);
+                    }
+                });
+            }
+            self.switches.borrow_mut().push(Switch::Repeated { parameters, is_same });
         }
     }
 
@@ -231,6 +255,33 @@ impl<'a> Decider<'a> {
             self.switches.borrow_mut().push(Switch::Decided { condition, value });
         }
     }
+}
+
+/// `$1` and `$2` of `a > $1 OR (a = $2 AND ...)`: one pair for each such branch.
+pub(crate) fn keyset_parameters(conjunct: &Expr) -> Vec<[Expr; 2]> {
+    fn compared(term: &Expr) -> Option<(Comparison, &Expr, &Expr)> {
+        let (op, key, value, _) = term.as_collated_comparison()?;
+        (key_column(key).is_some() && matches!(value, Expr::Param { .. }))
+            .then_some((op, key, value))
+    }
+    let Expr::Or(branches) = conjunct else { return Vec::new() };
+    let mut bounds = branches.iter().filter_map(compared);
+    let bound = bounds.find(|(op, ..)| matches!(op, Comparison::Lt | Comparison::Gt));
+    let Some((_, key, first)) = bound.filter(|_| branches.len() <= KEYSET_BRANCHES_MAX) else {
+        return Vec::new();
+    };
+    let pair = |branch: &Expr| {
+        let Expr::And(terms) = branch else { return None };
+        let mut all = terms.iter().filter_map(compared);
+        let (.., second) = all.find(|(op, own, _)| *op == Comparison::Eq && *own == key)?;
+        (second != first && second.ty() == first.ty()).then(|| [first.clone(), second.clone()])
+    };
+    branches.iter().filter_map(pair).collect()
+}
+
+/// `None` if a value is unknown.
+fn have_one_value([a, b]: &[Expr; 2], eval: &EvalContext<'_>) -> Option<bool> {
+    Some(is_identical(&value_of(a, eval)?, &value_of(b, eval)?))
 }
 
 /// `expr` in the place of one with the type `ty`, which may be another label for the same values.

@@ -215,3 +215,29 @@ fn all_nodes_count_and_a_lost_count_makes_no_index_unused() {
         "t",
     );
 }
+
+/// Otherwise the index that is advised for such a page would be read from its start.
+#[test]
+fn a_page_that_sends_its_bound_twice_starts_at_the_bound() {
+    let node = node();
+    let session = &mut Session::connect(&node.server());
+    session.run(
+        "CREATE TABLE t (id int PRIMARY KEY, at int); CREATE INDEX ON t (at);
+         INSERT INTO t SELECT n, n / 2 FROM generate_series(1, 2000) n",
+    );
+    session.run("ANALYZE t");
+    session.run(
+        "PREPARE page AS SELECT id FROM t WHERE at > $1 OR (at = $2 AND id > $3) ORDER BY at, id LIMIT 2",
+    );
+    // Each plan is cached, and must serve only the values that it is right for.
+    for (values, ids) in [
+        ("500, 500, 1000", ["1001", "1002"]),
+        ("500, 7, 14", ["15", "1002"]),
+        ("500, NULL, 0", ["1002", "1003"]),
+        ("600, 600, 0", ["1200", "1201"]),
+    ] {
+        assert_eq!(session.rows(&format!("EXECUTE page({values})")), ids, "{values}");
+    }
+    let plan = session.run("EXPLAIN EXECUTE page(500, 500, 1000)").join("\n");
+    assert!(plan.contains("Index Cond: (at >= $1)"), "{plan}");
+}
