@@ -65,7 +65,6 @@ impl Session {
     /// has happened, and [`execute`](Self::execute) is to be called.
     pub fn try_execute(&mut self, prepared: &Prepared, params: &[Datum]) -> Option<Answer> {
         self.follow_system_settings();
-        refuse_if_blocked(self, prepared).ok()?;
         let Some(row) = try_point(self, prepared, params) else {
             return point_write::try_write(self, prepared, params);
         };
@@ -188,6 +187,7 @@ fn is_plan_right_at(session: &Session, plan: &VersionedPlan, at: Timestamp) -> b
 fn given_row(session: &mut Session, prepared: &Prepared, params: &[Datum]) -> Option<Row> {
     let plan = prepared.plan();
     let (sources, level) = (plan.given_row.as_ref()?, session.effective.consistency);
+    refuse_if_blocked(session, prepared).ok()?;
     if session.txn.block != Block::None
         || level != ConsistencyLevel::Strong
         || !session.causal.dots.is_empty()

@@ -8,8 +8,8 @@
 //!
 //! What is left of a try is what execution would leave: the same transaction, table and row, held once.
 
-use super::admit;
 use super::point_sequences::TentativeValues;
+use super::{admit, refuse_if_blocked};
 use crate::prepared::short_paths::{Answer, PointWrite};
 use crate::prepared::tables::mode_of_reading;
 use crate::prepared::{Prepared, VersionedPlan};
@@ -39,6 +39,7 @@ impl Session {
         params: &[Datum],
     ) -> Option<Answer> {
         let write = plan.point_write.as_ref()?;
+        refuse_if_blocked(self, prepared).ok()?;
         let is_first = self.txn.kv.is_none();
         if self.txn.block != Block::Explicit && !self.routines.is_nested()
             || !self.txn.reads_newest(&self.effective)
