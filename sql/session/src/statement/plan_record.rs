@@ -29,7 +29,8 @@ pub(super) fn finish(
     let Some(executed) = session.meter.take_plan() else { return };
     // A slow plan may never get past `statement_timeout`. Other errors say nothing about its speed.
     let is_timed = error.is_none_or(|error| error.sqlstate == sqlstate::QUERY_CANCELED);
-    if !is_timed || execution.earlier.is_some() {
+    let has_choice = !executed.outline.hints.is_empty() || pin_made_at.is_some();
+    if !is_timed || !has_choice || execution.earlier.is_some() {
         return;
     }
     let pin = pin_made_at.and_then(|made_at| match &executed.pin {
