@@ -58,7 +58,7 @@ pub use session::{
     TransactionStatus, WaitCount,
 };
 pub use sql_base::Row;
-pub use sql_base::cpu::{await_client, release_worker, supervised_for};
+pub use sql_base::cpu::{await_client, release_worker, supervised_connection};
 pub use sql_base::memory::QUERY_BYTES_DEFAULT;
 pub use sql_base::spill::{DiskGuard, FilePurpose, SpillSpace};
 pub use sql_error::{Notice, Severity, SqlError, SqlResult};

@@ -166,7 +166,7 @@ async fn client(
             let core = opened.session.core().clone();
             let conversation = out_of_line(|| Connection::new(channel, opened, drain).run());
             // In this order, or a simulated session that blocks would leave its limit to the thread's other tasks.
-            let conversation = sql::supervised_for(Some(core.consumer.clone()), conversation);
+            let conversation = sql::supervised_connection(core.consumer.clone(), conversation);
             let conversation = core.count_round_trips(conversation);
             core.limit_waits(conversation).await;
             tracing::debug!(%peer, "session ended");

@@ -80,11 +80,30 @@ impl Drop for Polling {
 /// Runs a future that executes SQL, so that its long computations leave the runtime's workers to other tasks. It is charged to the
 /// session of the calling task, wherever it runs.
 pub fn supervised<F: Future>(future: F) -> impl Future<Output = F::Output> {
-    supervised_for(current_consumer(), future)
+    supervise(current_consumer(), false, future)
 }
 
-/// The same for the task of `consumer`.
-pub async fn supervised_for<F: Future>(consumer: Option<Arc<Consumer>>, future: F) -> F::Output {
+/// The same for a statement of the server's own session `consumer`.
+pub fn supervised_for<F: Future>(
+    consumer: Arc<Consumer>,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    supervise(Some(consumer), false, future)
+}
+
+/// The same for a client's connection, which finishes its login without waiting for a turn.
+pub fn supervised_connection<F: Future>(
+    consumer: Arc<Consumer>,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    supervise(Some(consumer), true, future)
+}
+
+async fn supervise<F: Future>(
+    consumer: Option<Arc<Consumer>>,
+    has_client: bool,
+    future: F,
+) -> F::Output {
     let mut future = pin!(future);
     if Handle::current().runtime_flavor() != RuntimeFlavor::MultiThread {
         return task::charged_to(consumer, suspendable(future)).await;
@@ -94,6 +113,9 @@ pub async fn supervised_for<F: Future>(consumer: Option<Arc<Consumer>>, future: 
     let has_other_workers = Handle::current().metrics().num_workers() > 1;
     let (mut meter, mut short_work_left) = (Meter::new(controller), Duration::ZERO);
     let mut charged = Charged::new(consumer);
+    if has_client {
+        charged.await_client();
+    }
     poll_fn(|context| {
         let since = Instant::now();
         ready!(charged.poll_ready(since, context));

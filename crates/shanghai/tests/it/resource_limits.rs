@@ -69,7 +69,6 @@ fn only_a_superuser_changes_a_limit() {
         "CREATE ROLE child\nALTER ROLE child SET cpu_weight = 10000",
         "SET cpu_weight = 100",
         "SELECT set_config('query_memory_share', '100', false)",
-        "CREATE FUNCTION f() RETURNS int SET spill_share = 100 RETURN 1",
     ] {
         assert_refused(&tenant, sql, &["42501"]);
     }
@@ -82,6 +81,7 @@ fn only_a_superuser_changes_a_limit() {
     for (sql, sqlstate) in [
         ("SET cpu_weight = 1", "55P02"),
         ("ALTER SYSTEM SET cpu_weight = 1", "55P02"),
+        ("CREATE FUNCTION f() RETURNS int SET spill_share = 100 RETURN 1", "55P02"),
         ("CREATE FUNCTION f() RETURNS int SET cpu_weight FROM CURRENT RETURN 1", "55P02"),
         ("ALTER ROLE tenant IN DATABASE own SET cpu_weight = 1", "0A000"),
         ("ALTER ROLE tenant SET query_memory_share = 101", "22023"),

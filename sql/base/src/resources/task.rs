@@ -86,6 +86,11 @@ impl Charged {
         Self(consumer.map(|consumer| Box::new(Task::new(consumer, is_timed))))
     }
 
+    /// As [`await_client`], before the first poll.
+    pub fn await_client(&mut self) {
+        self.0.iter_mut().for_each(|task| task.may_pass = true);
+    }
+
     /// Ready when the task may be polled.
     #[inline]
     pub fn poll_ready(&mut self, now: Instant, context: &Context<'_>) -> Poll<()> {

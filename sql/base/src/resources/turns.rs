@@ -20,7 +20,7 @@ const SLOTS_PER_CORE_MAX: f64 = 2.0;
 const CORES_MIN: f64 = 0.02;
 /// In seconds of its allowance: what an account can save up, and what it can owe.
 const SAVINGS_MAX: f64 = 0.01;
-const DEBT_MAX: f64 = 1.0;
+const DEBT_MAX: f64 = 2.0;
 /// In seconds: how far new transactions can be ahead of running ones, or behind.
 const LEAD_MAX: f64 = 0.01;
 
@@ -147,8 +147,7 @@ impl<T> Turns<T> {
             };
             self.lead_of_new = (self.lead_of_new + lead).clamp(-LEAD_MAX, LEAD_MAX);
         }
-        let debt_max = (DEBT_MAX * self.allowed_cores).max(TURN_MAX.as_secs_f64());
-        self.balance = (self.balance - seconds).max(-debt_max);
+        self.balance = (self.balance - seconds).max(-DEBT_MAX * self.allowed_cores);
         self.wanted += seconds * HEADROOM + if cost.is_short { SECONDS_PER_WAKE_UP } else { 0.0 };
         self.has_short_work |= cost.is_short;
     }

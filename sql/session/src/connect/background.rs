@@ -59,7 +59,7 @@ impl Session {
         sql: &'a str,
         params: Vec<Datum>,
     ) -> BoxFuture<'a, SqlResult<Vec<Row>>> {
-        let consumer = Some(self.core.consumer.clone());
+        let consumer = self.core.consumer.clone();
         Box::pin(sql_base::cpu::supervised_for(
             consumer,
             Box::pin(async move {
