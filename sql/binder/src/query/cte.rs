@@ -463,8 +463,8 @@ fn substitute(rel: &mut Rel, cte: &Cte) {
             let label = node.label.take();
             *node = cte.rel.clone();
             if let Some(reference) = label {
-                let aliases = || reference.within.iter().chain([&reference.alias]).cloned();
-                node.each_label(|label| label.within.extend(aliases()));
+                let aliases = || reference.within.iter().chain([&reference.alias]);
+                node.each_label(|label| aliases().for_each(|alias| label.enclose(alias)));
             }
             node.shift_outer(depth as isize);
             node.fields = fields;

@@ -389,6 +389,10 @@ impl Builder<'_> {
             let read = decisions::Read { relation, table, table_rows, way };
             self.decisions.note(&built.node, Decision::Read(read));
         }
+        if self.estimator.rule(scan).reads_whole_table() {
+            // Without that setting, the same scan may give the order of the primary key.
+            self.note_feature(&built.node, &scan.cols, Feature::Ordered, false);
+        }
         if may_be_hashed {
             self.note_feature(&built.node, &scan.cols, Feature::TransientIndex, false);
         }

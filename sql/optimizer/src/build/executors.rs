@@ -35,6 +35,12 @@ impl Builder<'_> {
         Placement { feature: Some(feature), is_vectorized, is_parallel: false }
     }
 
+    /// The same for one that is too large for the row executor, whatever hints say.
+    pub fn large_placement(&self, feature: Feature) -> Placement {
+        let is_vectorized = self.estimator.env.options.executor != Executor::Row;
+        Placement { feature: Some(feature), is_vectorized, is_parallel: false }
+    }
+
     /// `serial`, unless several threads should compute the `input` of a sort or an aggregate. That is `None` if it never pays.
     pub fn or_parallel(
         &self,

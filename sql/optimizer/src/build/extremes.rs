@@ -8,13 +8,14 @@ use crate::logical::{Col, Logical, Output, Scan, Tree};
 use crate::read;
 use datum::{Datum, SqlType};
 use expr::Expr;
+use plan::hints::Feature;
 use plan::physical::{Estimate, Limit, Op};
 use plan::{AggregateCall, SortKey};
 use std::sync::Arc;
 use syntax::Result;
 
 impl Builder<'_> {
-    /// The input for the aggregate: the first row in the order of each call.
+    /// The input for the aggregate: the first row in the order of each call, or else all rows of its table. `None` for other aggregates.
     pub fn extremes(
         &mut self,
         input: &Tree,
@@ -25,12 +26,19 @@ impl Builder<'_> {
         let Some(keys) = keys.filter(|keys| groups.is_empty() && !keys.is_empty()) else {
             return Ok(None);
         };
-        let ordered = match (&*input.node, Union::of_scans(&input.node)) {
+        let union = Union::of_scans(&input.node);
+        let is_scanned = matches!(*input.node, Logical::Scan(_)) || union.is_some();
+        let ordered = match (&*input.node, union) {
             (Logical::Scan(scan), _) => self.table_in_orders(scan, &keys),
             (_, Some(union)) => self.union_in_orders(union, &keys)?,
             _ => None,
         };
         let mut ends: Vec<Built> = ordered.into_iter().flatten().map(first_row).collect();
+        if ends.is_empty() && is_scanned {
+            let all_rows = self.tree(input, Wanted::default())?;
+            self.note_feature(&all_rows.node, &input.own, Feature::Ordered, false);
+            return Ok(Some(all_rows));
+        }
         if ends.len() <= 1 {
             return Ok(ends.pop());
         }

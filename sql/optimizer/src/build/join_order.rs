@@ -361,11 +361,14 @@ impl Builder<'_> {
             if method == JoinMethod::HashLeft || kind == JoinType::Full { 0 } else { left.sorted };
         let hashed =
             if method == JoinMethod::HashLeft { left.node.estimate } else { right.node.estimate };
-        let is_large = hashed.rows >= VECTORIZED_HASHED_ROWS_MIN
+        let needs_memory = hashed.rows >= VECTORIZED_HASHED_ROWS_MIN;
+        let is_large = needs_memory
             || (self.may_vectorize(wanted)
                 && !on.is_empty()
                 && (is_bulky(&left.node) || is_bulky(&right.node)));
         let placement = match method != JoinMethod::Lookup && sorted == 0 {
+            // A plan that was pinned while the table was small must not run out of memory later.
+            true if needs_memory => self.large_placement(Feature::VectorizeJoin),
             true => self.placement(Feature::VectorizeJoin, cols, is_large),
             false => Placement::ON_ROWS,
         };

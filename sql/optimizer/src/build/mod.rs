@@ -551,7 +551,12 @@ impl Builder<'_> {
             return Ok(input);
         }
         let guide = &self.estimator.guide;
-        if !is_rough && guide.sorting(keys.len(), 0) < guide.sorting(keys.len(), presorted) {
+        let avoids_incremental =
+            guide.sorting(keys.len(), 0) < guide.sorting(keys.len(), presorted);
+        let ignores_order = presorted > 0
+            && !is_rough
+            && guide.feature_of(cols, Feature::FullSort).unwrap_or(avoids_incremental);
+        if ignores_order {
             presorted = 0;
         }
         let penalty = guide.sorting(keys.len(), presorted);
@@ -579,6 +584,9 @@ impl Builder<'_> {
         };
         let built = input.under(estimate, sort);
         self.decisions.note(&built.node, Decision::Penalty(penalty));
+        if ignores_order {
+            self.note_feature(&built.node, cols, Feature::FullSort, true);
+        }
         Ok(Built { node: self.placed_on(placement, cols, built.node), ..built })
     }
 

@@ -77,6 +77,10 @@ impl ScanRule<'_> {
         }
     }
 
+    pub fn forbids_order(&self) -> bool {
+        self.is_ordered == Some(false)
+    }
+
     pub fn has_hint(&self) -> bool {
         self.hint.is_some()
     }

@@ -17,6 +17,7 @@ mod verdicts;
 
 use crate::decisions::{Decision, Decisions, Read};
 use crate::guide::{Guide, index_name};
+use catalog::TableDescriptor;
 use plan::hints::{Feature, Hints, Outline, Report, Steerable, Verdict, quoted};
 use plan::optimize::Methods;
 use plan::physical::Node;
@@ -27,6 +28,7 @@ pub(crate) struct Choices<'c> {
     guide: &'c Guide<'c>,
     /// By relation.
     reads: BTreeMap<usize, Vec<&'c Read>>,
+    scans: BTreeMap<usize, ScanChoice<'c>>,
     joins: BTreeMap<&'c [usize], Methods>,
     orders: BTreeSet<&'c str>,
     /// A feature is on if any operator of the relation has it.
@@ -43,8 +45,8 @@ struct ScanChoice<'c> {
 
 impl<'c> Choices<'c> {
     pub fn new(guide: &'c Guide<'c>, decisions: impl Iterator<Item = &'c Decision>) -> Self {
-        let (reads, joins, orders, features, verdicts, pairs) = Default::default();
-        let mut all = Self { guide, reads, joins, orders, features, verdicts, pairs };
+        let (reads, scans, joins, orders, features, verdicts, pairs) = Default::default();
+        let mut all = Self { guide, reads, scans, joins, orders, features, verdicts, pairs };
         for decision in decisions {
             match decision {
                 Decision::Read(read) => all.reads.entry(read.relation).or_default().push(read),
@@ -62,6 +64,8 @@ impl<'c> Choices<'c> {
             }
         }
         for (relation, reads) in &all.reads {
+            let root = guide.relations.list[*relation].table.as_deref();
+            all.scans.insert(*relation, ScanChoice::of(reads, root));
             if of_largest(reads).any(|read| read.way.is_ordered) {
                 all.features.insert((*relation, Feature::Ordered), true);
             }
@@ -90,10 +94,9 @@ impl<'c> Choices<'c> {
     fn hints(&self) -> (Vec<String>, Vec<String>) {
         let name = |relation: &usize| quoted(&self.guide.relations.list[*relation].name);
         let (mut chosen, mut ruled_out) = (Vec::new(), Vec::new());
-        for relation in self.reads.keys() {
-            let ScanChoice { method, indexes } = self.scan(*relation);
-            let arguments = [name(relation)].into_iter().chain(indexes.into_iter().map(quoted));
-            chosen.push(format!("{}({})", keyword(method), Vec::from_iter(arguments).join(" ")));
+        for (relation, ScanChoice { method, indexes }) in &self.scans {
+            let arguments = [name(relation)].into_iter().chain(indexes.iter().copied().map(quoted));
+            chosen.push(format!("{}({})", keyword(*method), Vec::from_iter(arguments).join(" ")));
         }
         for (members, method) in &self.joins {
             let names = Vec::from_iter(members.iter().map(name));
@@ -113,12 +116,13 @@ impl<'c> Choices<'c> {
         }
         (chosen, ruled_out)
     }
+}
 
+impl<'c> ScanChoice<'c> {
     /// `min(a), max(b)` reads one table twice, maybe in two ways. An index scan of both indexes stands for that.
-    fn scan(&self, relation: usize) -> ScanChoice<'c> {
-        let root = self.guide.relations.list[relation].table.as_deref();
+    fn of(reads: &[&'c Read], root: Option<&'c TableDescriptor>) -> Self {
         let (mut method, mut indexes) = (None, BTreeSet::new());
-        for Read { table, way, .. } in of_largest(&self.reads[&relation]) {
+        for Read { table, way, .. } in of_largest(reads) {
             let is_mixed = method.is_some_and(|other| other != way.method);
             method = Some(if is_mixed { Methods::INDEX_SCAN } else { way.method });
             indexes
@@ -127,7 +131,7 @@ impl<'c> Choices<'c> {
         if method == Some(Methods::SEQ_SCAN) {
             indexes.clear();
         }
-        ScanChoice { method: method.unwrap_or_default(), indexes }
+        Self { method: method.unwrap_or_default(), indexes }
     }
 }
 

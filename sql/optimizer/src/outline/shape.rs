@@ -24,20 +24,20 @@ impl Choices<'_> {
 
     pub(super) fn scan_title(&self, at: usize) -> String {
         let (ScanChoice { method, indexes }, relation) =
-            (self.scan(at), &self.guide.relations.list[at]);
+            (&self.scans[&at], &self.guide.relations.list[at]);
         let target = match &relation.table {
             Some(table) if table.name != relation.name => {
                 format!("{} {}", table.name, relation.name)
             }
             _ => relation.name.clone(),
         };
-        let kind = match method {
+        let kind = match *method {
             Methods::SEQ_SCAN => return format!("Seq Scan on {target}"),
             Methods::INDEX_ONLY_SCAN => "Index Only Scan",
             Methods::BITMAP_SCAN => "Bitmap Scan",
             _ => "Index Scan",
         };
-        format!("{kind} using {} on {target}", Vec::from_iter(indexes).join(", "))
+        format!("{kind} using {} on {target}", Vec::from_iter(indexes.iter().copied()).join(", "))
     }
 
     /// Each with its depth below `node`, which is at `depth`.

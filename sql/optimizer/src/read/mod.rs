@@ -180,7 +180,9 @@ fn allowed_paths(
         let unions = single_unions(estimator, request).into_iter();
         priced.extend(unions.filter(|(path, _)| rule.allows(&path.access)));
     }
-    if is_guided && !priced.iter().any(|(path, _)| path.access.is_whole_table()) {
+    let is_plain =
+        |path: &Path| path.access.is_whole_table() && !(path.sorted > 0 && rule.forbids_order());
+    if is_guided && !priced.iter().any(|(path, _)| is_plain(path)) {
         priced.push(whole_table());
     }
     priced

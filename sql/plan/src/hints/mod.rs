@@ -106,6 +106,8 @@ pub enum Feature {
     LookupFirst,
     /// The aggregate whose input begins with it sorts that input.
     SortGroups,
+    /// The sort whose input begins with it makes no use of a partial order.
+    FullSort,
     /// DataFusion runs the hash join whose inner side begins with it.
     VectorizeJoin,
     /// The same for the operator whose input begins with it.
@@ -205,13 +207,14 @@ impl Correction {
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Ordered,
         Self::TransientIndex,
         Self::Unnest,
         Self::Deduplicate,
         Self::LookupFirst,
         Self::SortGroups,
+        Self::FullSort,
         Self::VectorizeJoin,
         Self::VectorizeAggregate,
         Self::VectorizeSort,
@@ -229,6 +232,7 @@ impl Feature {
             Self::Deduplicate => "Deduplicate",
             Self::LookupFirst => "LookupFirst",
             Self::SortGroups => "SortGroups",
+            Self::FullSort => "FullSort",
             Self::VectorizeJoin => "VectorizeJoin",
             Self::VectorizeAggregate => "VectorizeAggregate",
             Self::VectorizeSort => "VectorizeSort",

@@ -4,6 +4,9 @@ use super::{Rel, RelNode};
 use catalog::TableDescriptor;
 use std::sync::Arc;
 
+/// A label remembers so many of the views and subqueries around it, the outermost ones.
+const ENCLOSING_MAX: usize = 16;
+
 /// The names of a table, a function, a VALUES list or a reference to a WITH query.
 #[derive(Clone, Debug, Default)]
 pub struct Label {
@@ -23,6 +26,14 @@ impl Label {
     pub fn new(alias: impl Into<String>) -> Self {
         Self { alias: alias.into(), ..Self::default() }
     }
+
+    /// Notes one more view or subquery around it.
+    pub fn enclose(&mut self, alias: &str) {
+        if self.within.len() == ENCLOSING_MAX {
+            self.within.remove(0);
+        }
+        self.within.push(alias.to_owned());
+    }
 }
 
 impl Rel {
@@ -31,7 +42,7 @@ impl Rel {
         if self.label.is_none() && self.inputs_mut().is_empty() {
             self.label = Some(Arc::new(Label::new(alias)));
         } else {
-            self.each_label(|label| label.within.push(alias.to_owned()));
+            self.each_label(|label| label.enclose(alias));
         }
     }
 
