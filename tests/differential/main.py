@@ -2,7 +2,8 @@
 
 Works in a database of its own on each server, and sends each statement at least twice, with other
 integers or parameters. Rows change between the statements. With several nodes, the tables are split
-into ranges, and further modes distribute the queries. Prints each difference as a short script for
+into ranges, and further modes distribute the queries. Each statement also runs with random hints and
+`enable_*` settings, and is planned again under the outline of each plan that it gets. Prints each difference as a short script for
 psql. Exits with 1 if there is a difference, and with 2 if the run itself fails.
 """
 
@@ -21,7 +22,8 @@ from random import Random
 import psycopg
 from cluster import local_cluster
 from compare import ROWS_MAX, Difference, compare
-from modes import Mode, open_modes
+from hints import Hinter, Plan, explain, with_settings
+from modes import NO_INDEXES, Mode, open_modes
 from psycopg.conninfo import make_conninfo
 from schema import Schema
 from session import Result, ServerError, Session, script
@@ -66,6 +68,7 @@ def parse_arguments() -> argparse.Namespace:
     )
     add("--indexscan", default="on,off", help="the same for `enable_indexscan` (default: on,off)")
     add("--distribution", default="on", help="its value in a cluster's further modes, or `unset` (default: on)")
+    add("--hints", type=int, default=2, metavar="N", help="runs with hints or switches for each query (default: 2)")
     add("--differences", type=int, default=3, help="stop after this many (default: 3)")
     add("--shrink-seconds", type=float, default=20, help="for each difference (default: 20)")
     add("--timeout-seconds", type=int, default=20, help="for a Shanghai statement (default: 20)")
@@ -101,6 +104,7 @@ class Run:
         )
         self.seeds = self.compared = self.with_rows = self.differences = 0
         self.explained = self.gathered = 0
+        self.hinter = Hinter()
         self.unsupported: Counter[str] = Counter()
         self.skipped: Counter[str] = Counter()
 
@@ -150,6 +154,7 @@ class Run:
                     raise
                 refusals["in a view: " + error.message.split(", in: ")[0]] += 1
                 return False
+        self.hinter.read_indexes(self.modes[0].sessions[0])
         return True
 
     def write(self, schema: Schema, seed: int, number: int, step: Step) -> bool:
@@ -198,6 +203,35 @@ class Run:
                 return
         self.unsupported.update(refusals)
         self.look_for_gather(statement, random)
+        if self.arguments.hints and not refusals:
+            mode = random.choice([mode for mode in self.modes if NO_INDEXES not in mode.settings] or self.modes)
+            self.check_hints(schema, statement, expected, origin(seed, number), mode, random)
+
+    def check_hints(
+        self, schema: Schema, statement: Statement, expected: list[Result], flags: str, mode: Mode, random: Random
+    ) -> None:
+        """Every second run has switches."""
+        session = random.choice(mode.sessions)
+
+        def is_reproduced(planned: Statement, plan: Plan) -> bool:
+            if wrong := self.hinter.check_outline(session, planned, plan):
+                self.report(flags, schema, wrong[1], mode.settings, session, [*self.writer.history, *script(wrong[0])])
+            return wrong is None
+
+        own = explain(session, statement)
+        if not is_reproduced(statement, own):
+            return
+        for run in range(self.arguments.hints):
+            if not (steered := self.hinter.steer(session, statement, own, random, run % 2 == 1)):
+                continue
+            hinted, settings, plan = steered
+            with with_settings(session, settings):
+                if difference := compare(hinted, expected, session):
+                    switched = replace(mode, settings=mode.settings + settings)
+                    self.shrink_and_report(Case(schema, hinted, difference), flags, switched, session)
+                    return
+            if not is_reproduced(hinted, plan):
+                return
 
     def look_for_gather(self, statement: Statement, random: Random) -> None:
         """Explains the statement in one of the distributed modes, if there are any."""
@@ -238,6 +272,8 @@ class Run:
                 print(f"-- {title}: {times} x {message}")
         if any(mode.is_distributed for mode in self.modes):
             print(f"-- Gather in {self.gathered} of {self.explained} plans, each from one of the distributed modes")
+        if self.arguments.hints:
+            print(self.hinter.summary())
         print(
             f"-- {self.compared} queries ({self.with_rows} with rows) of {self.seeds} seeds "
             f"in {len(self.modes)} modes, with {self.writer.count} writes between them, "

@@ -7,7 +7,7 @@ import psycopg
 from psycopg import pq
 from psycopg.pq.abc import PGresult
 from schema import Row, Schema
-from tree import Parameter, Statement, form, quote, render
+from tree import Parameter, Statement, form, quote
 
 NUMERIC, FLOAT8, BPCHAR = (psycopg.postgres.types[n].oid for n in ("numeric", "float8", "bpchar"))
 CONNECTION_LOST = "08006"
@@ -94,7 +94,7 @@ class Session:
     def answer(self, statement: Statement, rows_max: int) -> list[Result]:
         """The result of each execution, each followed by those of the statement's checks."""
         parameters: list[Parameter] = []
-        sql = render(statement.sql, parameters)
+        sql = statement.render(parameters)
         server = self.connection.pgconn
         if server.status != pq.ConnStatus.OK:
             self.connect()
@@ -129,7 +129,7 @@ class Session:
 def script(statement: Statement) -> list[str]:
     """What `Session.answer` sends, as statements for psql."""
     parameters: list[Parameter] = []
-    sql = render(statement.sql, parameters)
+    sql = statement.render(parameters)
     lines = []
     runs = [with_other_integers(sql, execution) for execution in statement.executions[:2]]
     if parameters:

@@ -217,6 +217,12 @@ class Statement:
     executions: tuple[int, ...] = (0,)
     # Writes that precede it in its transaction, which is then rolled back.
     own_writes: tuple[str, ...] = ()
+    # They stand in a comment, which PostgreSQL ignores.
+    hints: tuple[str, ...] = ()
+
+    def render(self, parameters: list[Parameter]) -> str:
+        comment = f"/*+ {' '.join(self.hints)} */ " if self.hints else ""
+        return comment + render(self.sql, parameters)
 
     def needs_transaction(self) -> bool:
         return bool(self.checks or self.own_writes)
@@ -224,6 +230,8 @@ class Statement:
     def simpler(self) -> Iterator[Statement]:
         for at in range(len(self.own_writes)):
             yield replace(self, own_writes=without(self.own_writes, at))
+        for at in range(len(self.hints)):
+            yield replace(self, hints=without(self.hints, at))
         if len(self.executions) > 1:
             yield from (replace(self, executions=(one,)) for one in self.executions)
             yield replace(self, executions=self.executions[:-1])

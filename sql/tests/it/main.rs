@@ -13,6 +13,7 @@ mod fast_paths;
 mod golden_plans;
 mod hand_off;
 mod harness;
+mod hints;
 mod ignored_options;
 #[path = "../../../crates/query/tests/it/support/mod.rs"]
 mod in_process_cluster;

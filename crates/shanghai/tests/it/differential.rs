@@ -1,5 +1,5 @@
-//! Random schemas and queries (`tests/differential`): each executor, with and without indexes,
-//! must give PostgreSQL's answers, also when a statement is sent again with other integers.
+//! Random schemas and queries (`tests/differential`): each executor, with and without indexes, and under
+//! random hints, must give PostgreSQL's answers, also when a statement is sent again with other integers.
 //!
 //! `SHANGHAI_SEED` is the first seed, in place of 1 or, in the soak, of the current time.
 
@@ -19,6 +19,7 @@ fn random_queries_give_postgresqls_answers_in_every_mode() {
         compare(&postgres.server().url(), ["--shanghai", &node.server().url()], &flags);
     assert_eq!(status, Some(0), "SHANGHAI_SEED={seed}\n{report}\n{}", node.log_tail());
     assert!(report.contains(&format!("-- {queries} queries")), "{report}");
+    assert!(report.contains(" hints used") && !report.contains("; 0 hints used"), "{report}");
     println!("{report}");
 }
 
@@ -38,7 +39,8 @@ fn a_wrong_answer_is_found_and_shrunk() {
     let postgres = Postgres::start();
     let url = postgres.server().url();
     let wrong = format!("{url} options='-c DateStyle=German'");
-    let flags = ["--executors", "unset", "--differences", "1", "--shrink-seconds", "120"];
+    let flags =
+        ["--executors", "unset", "--hints", "0", "--differences", "1", "--shrink-seconds", "120"];
     let (status, report) = compare(&url, ["--shanghai", &wrong], &flags);
     assert_eq!(status, Some(1), "{report}");
     assert!(report.contains("-- rows: "), "{report}");
