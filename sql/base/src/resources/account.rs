@@ -30,6 +30,8 @@ pub struct Account {
     /// The role, then the database.
     groups: [Arc<Group>; 2],
     node: Arc<NodeState>,
+    /// Its consumers.
+    pub(super) sessions: AtomicUsize,
     cpu_nanos: AtomicU64,
     held_back: Mutex<HeldBack>,
     turns: Mutex<Turns<Waker>>,
@@ -57,6 +59,7 @@ impl Account {
         Self {
             groups,
             node,
+            sessions: AtomicUsize::new(0),
             cpu_nanos: AtomicU64::new(0),
             held_back: Mutex::new(HeldBack { sessions: 0, since: now, total: Duration::ZERO }),
             turns: Mutex::new(Turns::new(cores(), now)),
@@ -185,6 +188,7 @@ pub struct Consumer {
 
 impl Consumer {
     pub(super) fn new(account: Arc<Account>) -> Self {
+        account.sessions.fetch_add(1, Ordering::Relaxed);
         Self { account, is_awaited: AtomicBool::new(false), waiting: Mutex::default() }
     }
 
@@ -218,5 +222,11 @@ impl Consumer {
         if waiting.is_empty() {
             self.account.held_back.lock().advance().sessions -= 1;
         }
+    }
+}
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        self.account.sessions.fetch_sub(1, Ordering::Relaxed);
     }
 }

@@ -18,6 +18,7 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Wake, Waker, ready};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
@@ -308,8 +309,9 @@ impl Task {
             self.begin_turn(Ticket::None);
             return true;
         }
-        let class = self.class();
-        let ticket = self.consumer.account.with_turns(now, |turns| turns.try_begin(class, now));
+        let (class, account) = (self.class(), &self.consumer.account);
+        let sessions = account.sessions.load(Ordering::Relaxed);
+        let ticket = account.with_turns(now, |turns| turns.try_begin(class, sessions, now));
         ticket.inspect(|ticket| self.begin_turn(Ticket::Running(*ticket))).is_some()
     }
 

@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 pub(super) const TURN_MAX: Duration = Duration::from_millis(250);
 /// An account that may use the whole node has more slots than cores, since some turns wait for the disk.
 const SLOTS_PER_CORE_MAX: f64 = 2.0;
+/// So many sessions cannot make the run queue long.
+const FEW_SESSIONS: usize = 16;
 /// Whatever the weights, an account makes progress.
 const CORES_MIN: f64 = 0.02;
 /// In seconds of its allowance: what an account can save up, and what it can owe.
@@ -104,13 +106,16 @@ impl<T> Turns<T> {
 
     /// Begins a turn and returns its ticket, if that takes no waiting.
     ///
-    /// An account that wants more than its allowance always queues its new transactions. Each then holds a slot on its way through the
-    /// runtime's run queue, so that hundreds of short ones cannot fill that.
-    pub fn try_begin(&mut self, class: Class, now: Instant) -> Option<u64> {
+    /// The new transactions of a few `sessions` need no slot. Those of many always queue while their account wants more than its
+    /// allowance. Each then holds a slot on its way through the runtime's run queue, so that hundreds of short ones cannot fill that.
+    pub fn try_begin(&mut self, class: Class, sessions: usize, now: Instant) -> Option<u64> {
         self.advance(now);
-        let must_queue =
-            class == Class::New && self.is_limited() && self.demand > self.allowed_cores;
-        (!must_queue && !self.has_waiters() && self.has_room(now)).then(|| {
+        let may_begin = match class {
+            Class::New if sessions <= FEW_SESSIONS => !self.is_in_debt(),
+            Class::New if self.is_limited() && self.demand > self.allowed_cores => false,
+            Class::New | Class::Resumed | Class::Continued => self.has_room(now),
+        };
+        (may_begin && !self.has_waiters()).then(|| {
             self.tickets += 1;
             self.running.push(Turn { ticket: self.tickets, class, since: now });
             self.tickets
@@ -299,7 +304,7 @@ mod tests {
         let now = Instant::now();
         let mut turns = Turns::new(4.0, now);
         turns.allow(1.0, now);
-        assert!(turns.try_begin(Class::New, now).is_some());
+        assert!(turns.try_begin(Class::New, 1, now).is_some());
         turns.enqueue(Class::New, 'n', now);
         assert_eq!(
             [turns.grant(now + TURN_MAX / 2), turns.grant(now + TURN_MAX)],
@@ -329,14 +334,16 @@ mod tests {
     }
 
     #[test]
-    fn new_transactions_queue_only_while_their_account_wants_more_than_it_gets() {
+    fn new_transactions_of_many_sessions_queue_while_their_account_wants_more_than_it_gets() {
         let (start, period) = (Instant::now(), 50 * MS);
-        for (used, is_queued) in [(period / 10, false), (period, true)] {
+        for (used, sessions, is_queued) in
+            [(period / 10, 200, false), (period, 200, true), (period, 4, false)]
+        {
             let mut turns = Turns::<()>::new(4.0, start);
             turns.finish(None, Cost { time: used, is_short: true }, start);
             turns.demand(period, start + period);
             turns.allow(1.0, start + period);
-            assert_eq!(turns.try_begin(Class::New, start + period).is_none(), is_queued);
+            assert_eq!(turns.try_begin(Class::New, sessions, start + period).is_none(), is_queued);
         }
     }
 
