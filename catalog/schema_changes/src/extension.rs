@@ -67,8 +67,7 @@ fn create_domain(change: &mut CatalogChange, schema: Oid, name: &str) -> Result<
 pub fn refuse_member(change: &CatalogChange, object: Oid, verb: &str) -> Result<()> {
     let catalog = &change.catalog;
     let has_it = |own: &ExtensionDescriptor| {
-        catalog.extension_domain(own) == Some(object)
-            || catalog.extension_views(own).contains(&object)
+        catalog.extension_domain(own) == Some(object) || own.views(catalog).contains(&object)
     };
     let Some(extension) = catalog.extensions_of(change.database).find(|own| has_it(own)) else {
         return Ok(());
@@ -91,8 +90,7 @@ pub fn move_extension(change: &mut CatalogChange, oid: Oid, schema: Oid) -> Resu
     let Some(own) = change.catalog.extension(oid).filter(|own| own.schema != schema) else {
         return Ok(());
     };
-    let (domain, views) =
-        (change.catalog.extension_domain(own), change.catalog.extension_views(own));
+    let (domain, views) = (change.catalog.extension_domain(own), own.views(&change.catalog));
     let moved = ExtensionDescriptor { schema, ..ExtensionDescriptor::clone(own) };
     change.expect_permanent_schema(schema, &moved.name)?;
     Extension::named(&moved.name).map_or(Ok(()), |own| expect_free_names(change, own, schema))?;

@@ -23,15 +23,17 @@ impl Catalog {
         self.type_in(extension.schema, Extension::named(&extension.name)?.oid_domain?)
     }
 
-    /// The OIDs of its [`Extension::views`].
-    pub fn extension_views(&self, extension: &ExtensionDescriptor) -> Vec<Oid> {
-        let views = Extension::named(&extension.name).map_or(&[][..], |own| own.views).iter();
-        views.filter_map(|(name, _)| Some(self.relation(extension.schema, name)?.oid())).collect()
-    }
-
     /// The schema in which an extension of this database provides the function.
     pub fn extension_schema_of(&self, database: Oid, function: &str) -> Option<Oid> {
         Some(self.extension_named(database, Extension::with_function(function)?.name)?.schema)
+    }
+}
+
+impl ExtensionDescriptor {
+    /// The OIDs of its [`Extension::views`].
+    pub fn views(&self, catalog: &Catalog) -> Vec<Oid> {
+        let views = Extension::named(&self.name).map_or(&[][..], |own| own.views).iter();
+        views.filter_map(|(name, _)| Some(catalog.relation(self.schema, name)?.oid())).collect()
     }
 }
 

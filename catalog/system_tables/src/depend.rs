@@ -360,7 +360,7 @@ fn type_edges(catalog: &Catalog, context: &VirtualContext, edges: &mut Vec<Depen
             members.filter_map(types::by_name).flat_map(|member| [member.oid, member.array]);
         let members = members.chain(catalog.extension_domain(own));
         edges.extend(members.map(|oid| (ty(oid), extension, b'e')));
-        let views = catalog.extension_views(own).into_iter();
+        let views = own.views(catalog).into_iter();
         edges.extend(views.map(|oid| (relation(oid, 0), extension, b'e')));
         let functions = context.functions.iter().filter(|f| f.extension == Some(own.name.as_str()));
         edges.extend(functions.map(|member| ((class::PROC, member.oid, 0), extension, b'e')));

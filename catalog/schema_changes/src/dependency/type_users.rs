@@ -27,7 +27,7 @@ pub(super) fn extension_users(catalog: &Catalog, oid: Oid, add: &mut impl FnMut(
     if let Some(domain) = catalog.extension_domain(own) {
         add(Object::Type(domain), Edge::Auto);
     }
-    let views = catalog.extension_views(own);
+    let views = own.views(catalog);
     for view in &views {
         add(Object::Relation(*view), Edge::Auto);
     }
