@@ -190,6 +190,12 @@ fn a_blocked_statement_fails_on_every_path_and_in_a_restored_cluster() {
         client.run("ROLLBACK");
         client.fails(&sql.to_lowercase().replace('1', " 2 /* other */ "), "53400");
         client.fails(&format!("PREPARE p AS {sql}; EXECUTE p"), "53400");
+        client.fails("EXPLAIN ANALYZE EXECUTE p", "53400");
+        client.fails(&format!("EXPLAIN ANALYZE {sql}"), "53400");
+        if sql.starts_with("SELECT") {
+            client.fails("CREATE TABLE copied AS EXECUTE p", "53400");
+        }
+        client.run(&format!("EXPLAIN EXECUTE p; EXPLAIN {sql}"));
         client.run("DEALLOCATE ALL");
     }
     client.fails(&format!("DO $$ BEGIN {}; END $$", statements[1]), "53400");

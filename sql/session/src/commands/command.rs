@@ -234,6 +234,11 @@ pub(crate) async fn execute_command(
     let prepared = session.prepared.get(&plan.name)?;
     let params = arguments(session, plan, &prepared).await?;
     if plan.into.is_some() {
+        session
+            .server
+            .settings
+            .rules
+            .refuse_if_blocked(session.database.oid, prepared.query_id())?;
         return run_text(session, &executed_text(plan, &prepared)?, &prepared, params).await;
     }
     // What PREPARE has promised holds.
@@ -253,6 +258,13 @@ pub(crate) async fn explain_execute(
     let prepared = session.prepared.get(&plan.name)?;
     let params = arguments(session, plan, &prepared).await?;
     let options = explain.options;
+    if options.analyze {
+        session
+            .server
+            .settings
+            .rules
+            .refuse_if_blocked(session.database.oid, prepared.query_id())?;
+    }
     // Tools for PostgreSQL 15 ask for a generic plan in this way.
     let is_forced = session.core.settings.lock().show("plan_cache_mode")? == "force_generic_plan";
     let is_generic =

@@ -52,7 +52,7 @@ use crate::state::meter::Receipt;
 use crate::state::open_stream::{SharedState, SharedStream};
 use crate::state::transaction::{Block, failed_block};
 use crate::transaction::{
-    control, lock_table, lost_race, notifications, recent, settle, suspended,
+    control, lock_table, lost_race, notifications, recent, settle, steering, suspended,
 };
 use crate::{conflict_details, routines};
 use async_trait::async_trait;
@@ -178,6 +178,11 @@ impl Session {
     ) -> SqlResult<Outcome> {
         centre_only::check_statement(&self.server, &plan.planned)?;
         refuse_if_blocked(self, prepared)?;
+        if let Some(explain) = steering::explain_options(&plan.planned.plan)
+            && explain.analyze
+        {
+            self.server.settings.rules.refuse_if_blocked(self.database.oid, explain.query_id)?;
+        }
         if let Some(error) = &plan.planned.failure {
             return Err(error.clone());
         }

@@ -35,7 +35,7 @@ pub(crate) mod recent;
 mod sequence_checks;
 pub(crate) mod settle;
 mod statistics;
-mod steering;
+pub(crate) mod steering;
 pub(crate) mod suspended;
 pub(crate) mod two_phase;
 mod used_definitions;

@@ -2,7 +2,7 @@
 
 use crate::state::Session;
 use plan::steering::Steering;
-use plan::{DdlPlan, Plan, Planned};
+use plan::{DdlPlan, ExplainOptions, Plan, Planned};
 use sql_error::SqlError;
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ pub(super) fn begin(session: &mut Session, planned: &Planned) -> Option<Arc<Stee
         notice.severity = severity;
         session.core.notice(notice);
     }
-    if let Some(query_id) = explained_query_id(&planned.plan) {
-        let pin = session.server.pin_for(session.database.oid, query_id);
+    if let Some(explain) = explain_options(&planned.plan) {
+        let pin = session.server.pin_for(session.database.oid, explain.query_id);
         return Some(Arc::new(Steering::new(statement, pin)));
     }
     if session.routines.is_nested() {
@@ -30,12 +30,11 @@ pub(super) fn begin(session: &mut Session, planned: &Planned) -> Option<Arc<Stee
     Some(steering)
 }
 
-fn explained_query_id(plan: &Plan) -> Option<i64> {
+/// `None` unless the statement is an EXPLAIN.
+pub(crate) fn explain_options(plan: &Plan) -> Option<ExplainOptions> {
     match plan {
-        Plan::Explain(explain) => Some(explain.options.query_id),
-        Plan::Ddl(ddl) if let DdlPlan::CreateTableAs { explain, .. } = &**ddl => {
-            explain.map(|options| options.query_id)
-        }
+        Plan::Explain(explain) => Some(explain.options),
+        Plan::Ddl(ddl) if let DdlPlan::CreateTableAs { explain, .. } = &**ddl => *explain,
         _ => None,
     }
 }
