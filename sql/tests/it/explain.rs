@@ -186,7 +186,8 @@ async fn names_and_literals_are_quoted() {
 "#;
     let got = plan(&mut c, "costs off, verbose", sql).await;
     assert!(got.starts_with(expected), "{got}");
-    assert!(got.ends_with(r#"Filter: ("X"."select" = 'it''s'::text)"#), "{got}");
+    let (nodes, _) = got.split_once("\nQuery Identifier: ").expect("VERBOSE shows the query id");
+    assert!(nodes.ends_with(r#"Filter: ("X"."select" = 'it''s'::text)"#), "{got}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
