@@ -2,7 +2,6 @@
 //!
 //! When a shard is full, it evicts a tenth of its statements: those that ran only once or twice, then those that ran longest ago.
 
-use crate::report::Report;
 use crate::statement::{Execution, Finding, StatementHistory};
 use core_domain::hash::HashMap;
 use parking_lot::Mutex;
@@ -38,6 +37,10 @@ pub enum Selection {
     /// Those with a pin, or with a plan that was found to be slower.
     Noteworthy,
 }
+
+/// Statements of one node.
+#[derive(Serialize, Deserialize)]
+pub struct Report(pub(crate) Vec<(StatementKey, StatementHistory)>);
 
 /// What brings the disk up to date. `None` deletes the statement's record.
 pub type Changes = Vec<(StatementKey, Option<StatementHistory>)>;

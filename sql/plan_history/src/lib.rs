@@ -12,6 +12,6 @@ mod history;
 mod report;
 mod statement;
 
-pub use history::{Changes, History, Selection, StatementKey};
-pub use report::{Report, merge};
+pub use history::{Changes, History, Report, Selection, StatementKey};
+pub use report::merge;
 pub use statement::{Execution, Finding, PinUse, StatementHistory};

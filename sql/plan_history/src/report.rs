@@ -1,15 +1,10 @@
 //! Adds up the histories of several nodes.
 
-use crate::history::StatementKey;
+use crate::history::{Report, StatementKey};
 use crate::statement::{PlanRecord, StatementHistory, quantile};
 use core_domain::hash::HashMap;
-use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use system_tables::{PinAttempt, PlanInfo, StatementPlans};
-
-/// Statements of one node.
-#[derive(Serialize, Deserialize)]
-pub struct Report(pub(crate) Vec<(StatementKey, StatementHistory)>);
 
 /// The statements that ran last come first, and so do their plans.
 pub fn merge(reports: Vec<Report>) -> Vec<StatementPlans> {

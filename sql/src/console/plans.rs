@@ -8,7 +8,7 @@ use catalog::{Catalog, Oid};
 use plan_history::{Selection, StatementKey};
 use serde::Serialize;
 use session::Server;
-use session::server::statement_rules::RuleChange;
+use session::server::statement_rules::{self, RuleChange};
 use sql_error::{SqlError, SqlResult, sqlstate};
 use system_tables::{PlanInfo, RuleAction, StatementPlans, StatementRule};
 
@@ -99,7 +99,7 @@ pub async fn plans(
 /// Returns warnings.
 ///
 /// # Errors
-/// 42501 unless the viewer is a superuser; those of [`Server::change_statement_rule`].
+/// 42501 unless the viewer is a superuser; those of [`statement_rules::change_rule`].
 pub async fn change_rule(
     server: &Server,
     viewer: &Viewer,
@@ -110,7 +110,7 @@ pub async fn change_rule(
         let message = "must be superuser to pin a plan or block a statement";
         return Err(SqlError::new(sqlstate::INSUFFICIENT_PRIVILEGE, message));
     }
-    Ok(server.change_statement_rule(statement, change, &viewer.name()).await?.warnings)
+    Ok(statement_rules::change_rule(server, statement, change, &viewer.name()).await?.warnings)
 }
 
 impl StatementRow {

@@ -1,7 +1,7 @@
 //! The functions that pin plans and block statements. They take effect at once, whatever becomes of the caller's transaction.
 
 use super::Facts;
-use crate::server::statement_rules::RuleChange;
+use crate::server::statement_rules::{RuleChange, change_rule};
 use expr::session_facts::RuleCall;
 use sql_error::{SqlError, SqlResult, sqlstate};
 
@@ -16,7 +16,7 @@ pub(super) fn call(facts: &Facts, id: i64, call: RuleCall<'_>) -> SqlResult<bool
         RuleCall::Unblock => RuleChange::Unblock,
     };
     let (statement, by) = ((facts.scope.database, id), format!("role \"{}\"", facts.core.user));
-    let changed = facts.wait_for(facts.server.change_statement_rule(statement, change, &by))?;
+    let changed = facts.wait_for(change_rule(&facts.server, statement, change, &by))?;
     for warning in changed.warnings {
         facts.core.notice(SqlError::warning(sqlstate::WARNING, warning));
     }

@@ -240,7 +240,11 @@ impl Facts {
             tls,
             changes,
             function_usage,
-            last_trace: if table.name == "last_trace" { self.last_trace() } else { Vec::new() },
+            last_trace: if table.name == "last_trace" {
+                last_trace(&self.core)
+            } else {
+                Vec::new()
+            },
             started: self.server.started_at,
             conflicts,
             provisional_writes,
@@ -336,11 +340,6 @@ impl Facts {
         counted
     }
 
-    fn last_trace(&self) -> Vec<SpanInfo> {
-        self.core.has_read_trace.store(self.core.effective().is_tracing, Ordering::Relaxed);
-        self.core.last_trace.lock().as_deref().map(span_infos).unwrap_or_default()
-    }
-
     pub(super) fn session_infos(&self, locks: &Locks) -> Vec<SessionInfo> {
         let known = |micros: i64| (micros != 0).then_some(micros);
         let infos = locks.sessions().iter().map(|session| {
@@ -372,6 +371,11 @@ impl Facts {
         });
         infos.collect()
     }
+}
+
+fn last_trace(core: &session_core::SessionCore) -> Vec<SpanInfo> {
+    core.has_read_trace.store(core.effective().is_tracing, Ordering::Relaxed);
+    core.last_trace.lock().as_deref().map(span_infos).unwrap_or_default()
 }
 
 /// They are computed from the texts, so that a running statement pays nothing for them. A text that was cut has none.

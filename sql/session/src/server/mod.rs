@@ -475,7 +475,7 @@ impl Server {
         });
         server.kv.guard_writes(server.read_only.clone());
         server.follow_events();
-        server.enforce_resource_limits();
+        resources::start(&server);
         server.size_vector_cache();
         server.maintain_vector_indexes();
         if server.kv.edge().is_none() {
@@ -670,7 +670,7 @@ fn start_centre_work(server: &Arc<Server>) {
     server.locks.start();
     server.find_lock_holders();
     server.correct_function_results();
-    server.spread_shards();
+    shard_ranges::start(server);
 }
 
 /// Whether a row is stored under `key`, not an index entry.

@@ -47,12 +47,10 @@ enum Action {
     Release,
 }
 
-impl Server {
-    pub(super) fn spread_shards(self: &Arc<Self>) {
-        if tokio::runtime::Handle::try_current().is_ok() {
-            let (server, mut tasks) = (Arc::downgrade(self), self.background_tasks.lock());
-            tasks.spawn(Service::RangeSplits.task(|tracker| follow(server, tracker)));
-        }
+pub(super) fn start(server: &Arc<Server>) {
+    if tokio::runtime::Handle::try_current().is_ok() {
+        let (server, mut tasks) = (Arc::downgrade(server), server.background_tasks.lock());
+        tasks.spawn(Service::RangeSplits.task(|tracker| follow(server, tracker)));
     }
 }
 

@@ -12,7 +12,6 @@ use core_domain::{DomainEvent, Feature, record};
 use plan::hints::Hints;
 use plan_history::Selection;
 use sql_error::{SqlError, SqlResult, sqlstate};
-use std::sync::Arc;
 use system_tables::{RuleAction, StatementRule};
 
 const RULES_MAX: usize = 1000;
@@ -39,112 +38,101 @@ pub struct RuleChanged {
     pub warnings: Vec<String>,
 }
 
-impl Server {
-    /// The hints that are pinned for a statement.
-    pub fn pin_for(&self, database: Oid, query_id: i64) -> Option<Arc<Hints>> {
-        self.settings.rules.pin(database, query_id).map(|pin| pin.hints)
+/// The caller has checked that its role is a superuser. `by` names that role for the event.
+///
+/// # Errors
+/// 42704 for an unknown plan; 22023 for wrong hints; 54000 past a limit; 58030 if the system range is unavailable.
+pub async fn change_rule(
+    server: &Server,
+    (database, id): (Oid, i64),
+    change: RuleChange,
+    by: &str,
+) -> SqlResult<RuleChanged> {
+    server.require_centre("pinning a plan or blocking a statement")?;
+    server.require_feature(Feature::StatementRules)?;
+    let catalog = server.catalog.current().await?;
+    let Some(name) = catalog.database(database).map(|own| &own.name) else {
+        let message = format!("database with OID {database} does not exist");
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
+    };
+    let mut warnings = Vec::new();
+    let (kind, done) = describe(&change);
+    let mut new_rule = None;
+    if let Some((action, text)) = new_action(server, database, id, change).await? {
+        if text.is_none() {
+            warnings.push(format!("no node has seen statement {id} in database \"{name}\""));
+        }
+        let (made_by, made_at) = (by.to_owned(), cluster_micros());
+        new_rule = Some(StatementRule { database, id, action, text, made_by, made_at });
     }
-
-    /// The caller has checked that its role is a superuser. `by` names that role for the event.
-    ///
-    /// # Errors
-    /// 42704 for an unknown plan; 22023 for wrong hints; 54000 past a limit; 58030 if the system range is unavailable.
-    pub async fn change_statement_rule(
-        &self,
-        (database, id): (Oid, i64),
-        change: RuleChange,
-        by: &str,
-    ) -> SqlResult<RuleChanged> {
-        self.require_centre("pinning a plan or blocking a statement")?;
-        self.require_feature(Feature::StatementRules)?;
-        let catalog = self.catalog.current().await?;
-        let Some(name) = catalog.database(database).map(|own| &own.name) else {
-            let message = format!("database with OID {database} does not exist");
-            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message));
-        };
-        let mut warnings = Vec::new();
-        let (kind, done) = describe(&change);
-        let mut new_rule = None;
-        if let Some((action, text)) = self.new_action(database, id, change).await? {
-            if text.is_none() {
-                warnings.push(format!("no node has seen statement {id} in database \"{name}\""));
-            }
-            let (made_by, made_at) = (by.to_owned(), cluster_micros());
-            new_rule = Some(StatementRule { database, id, action, text, made_by, made_at });
-        }
-        let mut has_changed = new_rule.is_some();
-        let edit = |rules: &mut Vec<StatementRule>| {
-            let is_old = |rule: &StatementRule| {
-                (rule.database, rule.id, rule.kind()) == (database, id, kind)
-            };
-            has_changed |= rules.iter().any(is_old);
-            rules.retain(|rule| !is_old(rule) && catalog.database(rule.database).is_some());
-            rules.extend(new_rule);
-            check_size(rules)
-        };
-        let settings = self.settings.change_rules(edit).await?;
-        if has_changed {
-            tracing::info!(
-                target: "sql::server::statement_rules",
-                queryid = id, database = name, change = done, by, "changed a statement's rule"
-            );
-            let description = format!("{by} {done} statement {id} in database \"{name}\"");
-            self.config.events.publish(DomainEvent::Plan { description });
-        }
-        let told = Question::Settings(record::encode(&settings));
-        warnings.extend(late_nodes(&self.ask_all::<bool>(&told).await.1));
-        Ok(RuleChanged { has_changed, warnings })
+    let mut has_changed = new_rule.is_some();
+    let edit = |rules: &mut Vec<StatementRule>| {
+        let is_old =
+            |rule: &StatementRule| (rule.database, rule.id, rule.kind()) == (database, id, kind);
+        has_changed |= rules.iter().any(is_old);
+        rules.retain(|rule| !is_old(rule) && catalog.database(rule.database).is_some());
+        rules.extend(new_rule);
+        check_size(rules)
+    };
+    let settings = server.settings.change_rules(edit).await?;
+    if has_changed {
+        tracing::info!(
+            target: "sql::server::statement_rules",
+            queryid = id, database = name, change = done, by, "changed a statement's rule"
+        );
+        let description = format!("{by} {done} statement {id} in database \"{name}\"");
+        server.config.events.publish(DomainEvent::Plan { description });
     }
+    let told = Question::Settings(record::encode(&settings));
+    warnings.extend(late_nodes(&server.ask_all::<bool>(&told).await.1));
+    Ok(RuleChanged { has_changed, warnings })
+}
 
-    /// With the statement's text, if a node knows it. `None` if the change removes a rule.
-    async fn new_action(
-        &self,
-        database: Oid,
-        id: i64,
-        change: RuleChange,
-    ) -> SqlResult<Option<(RuleAction, Option<String>)>> {
-        if id == 0 {
-            return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "0 is no query id"));
-        }
-        let action = match change {
-            RuleChange::Unpin | RuleChange::Unblock => return Ok(None),
-            RuleChange::PinPlan(plan) => return self.pin_of(database, id, plan).await.map(Some),
-            RuleChange::PinHints(text) => RuleAction::Pin { plan: None, hints: checked(&text)? },
-            RuleChange::Block { reason } => RuleAction::Block { reason },
-        };
-        let mut known = self.statements_of_all().await.0.statements.into_iter();
-        let text = known.find(|own| (own.database, own.id) == (database, id)).map(|own| own.text);
-        if let RuleAction::Block { reason } = &action {
-            check_block(reason, text.as_deref())?;
-        }
-        Ok(Some((action, text)))
+/// With the statement's text, if a node knows it. `None` if the change removes a rule.
+async fn new_action(
+    server: &Server,
+    database: Oid,
+    id: i64,
+    change: RuleChange,
+) -> SqlResult<Option<(RuleAction, Option<String>)>> {
+    if id == 0 {
+        return Err(SqlError::new(sqlstate::INVALID_PARAMETER_VALUE, "0 is no query id"));
     }
+    let action = match change {
+        RuleChange::Unpin | RuleChange::Unblock => return Ok(None),
+        RuleChange::PinPlan(plan) => return pin_of(server, database, id, plan).await.map(Some),
+        RuleChange::PinHints(text) => RuleAction::Pin { plan: None, hints: checked(&text)? },
+        RuleChange::Block { reason } => RuleAction::Block { reason },
+    };
+    let mut known = server.statements_of_all().await.0.statements.into_iter();
+    let text = known.find(|own| (own.database, own.id) == (database, id)).map(|own| own.text);
+    if let RuleAction::Block { reason } = &action {
+        check_block(reason, text.as_deref())?;
+    }
+    Ok(Some((action, text)))
+}
 
-    async fn pin_of(
-        &self,
-        database: Oid,
-        id: i64,
-        plan: i64,
-    ) -> SqlResult<(RuleAction, Option<String>)> {
-        let selection = Selection::Matching(StatementKey { role: 0, database, id });
-        let (statements, _) = self.plans_of_all(selection).await;
-        let found = statements.iter().find_map(|statement| {
-            Some((statement, statement.plans.iter().find(|own| own.id == plan)?))
-        });
-        let Some((statement, found)) = found else {
-            let message = format!("statement {id} has no plan {plan} in this database");
-            return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
-                .with_hint("shanghai.plans lists the plans that the reachable nodes remember."));
-        };
-        let hints = found.hints.clone().ok_or_else(|| {
-            SqlError::new(
-                sqlstate::PROGRAM_LIMIT_EXCEEDED,
-                format!("plan {plan} is too large to pin"),
-            )
+async fn pin_of(
+    server: &Server,
+    database: Oid,
+    id: i64,
+    plan: i64,
+) -> SqlResult<(RuleAction, Option<String>)> {
+    let selection = Selection::Matching(StatementKey { role: 0, database, id });
+    let (statements, _) = server.plans_of_all(selection).await;
+    let found = statements.iter().find_map(|statement| {
+        Some((statement, statement.plans.iter().find(|own| own.id == plan)?))
+    });
+    let Some((statement, found)) = found else {
+        let message = format!("statement {id} has no plan {plan} in this database");
+        return Err(SqlError::new(sqlstate::UNDEFINED_OBJECT, message)
+            .with_hint("shanghai.plans lists the plans that the reachable nodes remember."));
+    };
+    let hints = found.hints.clone().ok_or_else(|| {
+        SqlError::new(sqlstate::PROGRAM_LIMIT_EXCEEDED, format!("plan {plan} is too large to pin"))
             .with_hint("Pin the hints that matter with shanghai.pin_hints().")
-        })?;
-        Ok((RuleAction::Pin { plan: Some(plan), hints }, Some(statement.text.clone())))
-    }
+    })?;
+    Ok((RuleAction::Pin { plan: Some(plan), hints }, Some(statement.text.clone())))
 }
 
 /// The kind of rule that it affects, and a verb for the event.

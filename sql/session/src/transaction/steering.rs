@@ -19,7 +19,8 @@ pub(super) fn begin(session: &mut Session, planned: &Planned) -> Option<Arc<Stee
         session.core.notice(notice);
     }
     if let Some(explain) = explain_options(&planned.plan) {
-        let pin = session.server.pin_for(session.database.oid, explain.query_id);
+        let pin = session.server.settings.rules.pin(session.database.oid, explain.query_id);
+        let pin = pin.map(|pin| pin.hints);
         return Some(Arc::new(Steering::new(statement, pin)));
     }
     if session.routines.is_nested() {

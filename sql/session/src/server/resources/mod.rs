@@ -27,20 +27,17 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-impl Server {
-    pub(super) fn enforce_resource_limits(self: &Arc<Self>) {
-        if tokio::runtime::Handle::try_current().is_err() {
-            return;
-        }
-        let (server, mut tasks) = (|| Arc::downgrade(self), self.background_tasks.lock());
-        tasks.spawn(Service::ResourceLimits.task(|tracker| follow_catalog(server(), tracker)));
-        // An edge node has no lock table, and asks the centre for nothing that it can do without.
-        if self.kv.edge().is_none() {
-            tasks.spawn(Service::ResourceLimits.task(|tracker| disk::follow(server(), tracker)));
-        }
-        tasks
-            .spawn(Service::ResourceLimits.task(|tracker| lock_holders::follow(server(), tracker)));
+pub(super) fn start(server: &Arc<Server>) {
+    if tokio::runtime::Handle::try_current().is_err() {
+        return;
     }
+    let (weak, mut tasks) = (|| Arc::downgrade(server), server.background_tasks.lock());
+    tasks.spawn(Service::ResourceLimits.task(|tracker| follow_catalog(weak(), tracker)));
+    // An edge node has no lock table, and asks the centre for nothing that it can do without.
+    if server.kv.edge().is_none() {
+        tasks.spawn(Service::ResourceLimits.task(|tracker| disk::follow(weak(), tracker)));
+    }
+    tasks.spawn(Service::ResourceLimits.task(|tracker| lock_holders::follow(weak(), tracker)));
 }
 
 /// The catalog cache passes on each new catalog's limits, but only new statements make it look for one. A node may be busy with old ones.
