@@ -10,6 +10,7 @@ use crate::workload::{Workload, may_read};
 use catalog::Rights;
 use sql_base::memory::Kept;
 use sql_error::SqlResult;
+use std::collections::BTreeSet;
 use system_tables::{AdviceInfo, AdviceKind};
 
 pub struct Report {
@@ -38,9 +39,14 @@ pub fn advise(
     let mut indexes_read = outcome.indexes_read;
     indexes_read.extend(statements.iter().flat_map(|own| &own.current.indexes));
     let checker = Checker { planner, observed, statements, chosen: &outcome.chosen, indexes_read };
-    for table in catalog.tables_of(database.oid).filter(|own| may_read(viewer, own.oid, catalog)) {
+    let mut tables = Vec::from_iter(
+        catalog.tables_of(database.oid).filter(|own| may_read(viewer, own.oid, catalog)),
+    );
+    tables.sort_by_cached_key(|own| catalog.ancestors(own.oid).count());
+    let mut gone = BTreeSet::new();
+    for table in tables {
         budget.check()?;
-        let own = checker.check(table)?;
+        let own = checker.check(table, &mut gone)?;
         let mut hot = hot_keys(table, statements, observed, database);
         // An index that goes needs no shards.
         hot.retain(|hot| own.iter().all(|other| other.index != hot.index));

@@ -29,16 +29,26 @@ pub(crate) struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    /// `gone`: the indexes that the advice so far drops, with those of their partitions. This adds the table's own. So a partitioned
+    /// table must be checked before its partitions.
+    ///
     /// # Errors
     /// The asking statement is cancelled.
-    pub fn check(&self, table: &TableDescriptor) -> SqlResult<Vec<AdviceInfo>> {
-        let (mut advice, mut dropped) = (Vec::new(), Vec::new());
+    pub fn check(
+        &self,
+        table: &TableDescriptor,
+        gone: &mut BTreeSet<Oid>,
+    ) -> SqlResult<Vec<AdviceInfo>> {
+        let mut advice = Vec::new();
+        let mut dropped = Vec::from_iter(
+            table.indexes.iter().map(|own| own.oid).filter(|oid| gone.contains(oid)),
+        );
         // Of two equal indexes, the newer one goes.
         let mut optional =
             Vec::from_iter(table.secondary_indexes().filter(|own| is_optional(table, own)));
         optional.reverse();
         for index in &optional {
-            if let Some(since) = self.unused_since(table, index) {
+            if let Some(since) = self.unused_since(index) {
                 let reason = "No node has scanned it, and no recorded statement would.".to_owned();
                 let unused = self.drop_index(AdviceKind::Unused, table, index, reason);
                 advice.push(AdviceInfo { unused_since: Some(since), ..unused });
@@ -57,19 +67,22 @@ impl Checker<'_> {
                 dropped.push(index.oid);
             }
         }
+        let catalog = self.planner.database.catalog;
+        let trees =
+            advice.iter().filter_map(|own| own.index).flat_map(|oid| index_tree(catalog, oid));
+        gone.extend(trees.map(|(_, oid)| oid));
         advice.extend(self.foreign_keys(table)?);
         Ok(advice)
     }
 
     /// `None` unless all scans of the index have been counted for long enough, and there were none.
-    fn unused_since(&self, table: &TableDescriptor, index: &IndexDescriptor) -> Option<i64> {
-        // It is needed only when a referenced row goes, which may be rare.
-        if table.enforced_foreign_keys().any(|(_, key)| serves(table, index, key)) {
-            return None;
-        }
+    fn unused_since(&self, index: &IndexDescriptor) -> Option<i64> {
         let mut since = None;
         for (own, oid) in index_tree(self.planner.database.catalog, index.oid) {
-            if self.indexes_read.contains(&oid) {
+            // A foreign key needs it only when a referenced row goes, which may be rare. A partition may have keys of its own.
+            let part = own.index(oid)?;
+            let has_key = own.enforced_foreign_keys().any(|(_, key)| serves(own, part, key));
+            if has_key || self.indexes_read.contains(&oid) {
                 return None;
             }
             // A partition that no node has used has no counter, and one that is new has a younger one.

@@ -105,6 +105,32 @@ fn redundant_indexes_and_bare_foreign_keys_are_named() {
 }
 
 #[test]
+fn a_partition_keeps_the_indexes_that_it_needs() {
+    let node = node();
+    let session = &mut Session::connect(&node.server());
+    run_each(
+        session,
+        &[
+            // The partition is older than its table.
+            "CREATE TABLE r (id int PRIMARY KEY); CREATE TABLE p1 (id int, a int, b int, c int REFERENCES r);
+             CREATE TABLE p (id int, a int, b int, c int) PARTITION BY RANGE (id)",
+            "ALTER TABLE p ATTACH PARTITION p1 DEFAULT",
+            "CREATE INDEX narrow ON p1 (a); CREATE INDEX wide ON p (a, b); CREATE INDEX for_key ON p (c)",
+            "INSERT INTO p SELECT n, n, n FROM generate_series(1, 1000) n",
+            "ANALYZE p",
+            "SELECT * FROM p WHERE a = 5",
+        ],
+    );
+    assert_eq!(advice(session, "redundant"), ["DROP INDEX public.narrow"]);
+    // Now the wide one goes, so it cannot stand in for the narrow one.
+    session.run("SET unused_index_age = 0");
+    assert_eq!(
+        session.rows("SELECT statement FROM shanghai.index_advice"),
+        ["DROP INDEX public.wide"]
+    );
+}
+
+#[test]
 fn a_role_learns_nothing_of_what_it_may_not_read() {
     let node = node();
     let session = &mut Session::connect(&node.server());
