@@ -142,6 +142,33 @@ fn estimates_need_the_right_to_read_the_whole_table() {
     is_refused(&mut session);
 }
 
+/// If the work for each index grew with their number, this would not end.
+#[test]
+fn a_join_is_planned_with_as_many_indexes_as_a_session_can_have() {
+    let (_node, mut session) = start();
+    session.run(
+        "SELECT count(*) FROM hypopg_create_index(repeat('CREATE INDEX ON t ((a + 1), b);', 2384))",
+    );
+    session.fails("SELECT hypopg_create_index('CREATE INDEX ON t (a)')", "54000");
+    let join = "SELECT * FROM t x JOIN t y ON x.a = y.id WHERE x.a + 1 = 3";
+    assert!(plan(&mut session, join).contains("btree_t_expr_b"));
+}
+
+#[test]
+fn the_indexes_of_partitions_count_as_query_memory() {
+    let (_node, mut session) = start();
+    session.run("CREATE TABLE p (a int) PARTITION BY LIST (a)");
+    for n in 0..20 {
+        session.run(&format!("CREATE TABLE p{n} PARTITION OF p FOR VALUES IN ({n})"));
+    }
+    session.run("SELECT count(*) FROM hypopg_create_index(repeat('CREATE INDEX ON p (a);', 100))");
+    session.run("ALTER SYSTEM SET query_memory = '1MB'");
+    session.until("SHOW query_memory", "1MB");
+    session.fails("EXPLAIN SELECT * FROM p WHERE a = 1", "53200");
+    session.run("SELECT hypopg_reset()");
+    assert!(plan(&mut session, "SELECT * FROM p WHERE a = 1").contains("p1"));
+}
+
 #[test]
 fn the_views_belong_to_the_extension() {
     let (node, mut session) = start();

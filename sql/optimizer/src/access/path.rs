@@ -92,6 +92,7 @@ impl Request<'_> {
             RowKey::Hidden => self.by_row_id(),
         }];
         let ordered = self.table.secondary_indexes().filter(|index| index.is_ordered());
+        let mut bare = None;
         for index in ordered.filter(|i| i.state == IndexState::Public) {
             let predicate = match index.predicate {
                 None => None,
@@ -100,7 +101,7 @@ impl Request<'_> {
                     Some(_) | None => continue,
                 },
             };
-            let Some(path) = self.through_secondary(index, predicate) else { continue };
+            let Some(path) = self.through_secondary(index, predicate, &mut bare) else { continue };
             if !path.used.is_empty() || path.sorted > 0 || path.predicate.is_some() {
                 paths.push(path);
             }
@@ -125,7 +126,13 @@ impl Request<'_> {
         Path { used: vec![conjunct], ..Path::new(Access::Index { range, covering: false }) }
     }
 
-    fn through_secondary(&self, index: &IndexDescriptor, predicate: Option<Expr>) -> Option<Path> {
+    /// `bare`: a copy of the table that the calls share. Widening copies it, so it holds one secondary index at a time.
+    fn through_secondary(
+        &self,
+        index: &IndexDescriptor,
+        predicate: Option<Expr>,
+        bare: &mut Option<TableDescriptor>,
+    ) -> Option<Path> {
         if index.expressions.is_empty() {
             return Some(self.through(index, predicate));
         }
@@ -134,7 +141,10 @@ impl Request<'_> {
         for expr in conjuncts.iter_mut().chain(order.iter_mut().map(|key| &mut key.expr)) {
             replace_indexed(expr, &indexed, first);
         }
-        let table = self.table.with_keys_of(index);
+        let bare = bare.get_or_insert_with(|| self.table.clone());
+        bare.indexes.retain(|own| own.id == ROWS_INDEX);
+        bare.indexes.push(index.clone());
+        let table = bare.with_keys_of(index);
         // Entries are never tested and never stand in for rows, since what is read of them is not rewritten.
         let widened =
             Request { table: &table, conjuncts: &conjuncts, order: &order, columns: None, ..*self };

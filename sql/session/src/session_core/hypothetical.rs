@@ -57,7 +57,7 @@ impl HypotheticalIndexes {
     /// # Errors
     /// 53200.
     pub fn add(&mut self, index: Imagined) -> SqlResult<()> {
-        self.memory.resize(self.memory.counted() + ENTRY_BYTES + index.text_bytes)?;
+        self.memory.resize(self.memory.counted() + index.bytes())?;
         self.last_oid = index.oid;
         self.all.insert(index.oid, Arc::new(index));
         Ok(())
@@ -67,7 +67,7 @@ impl HypotheticalIndexes {
     pub fn remove(&mut self, oid: Oid) -> SqlResult<bool> {
         let Some(index) = self.all.remove(&oid) else { return Ok(false) };
         self.hidden.remove(&oid);
-        self.memory.resize(self.memory.counted().saturating_sub(ENTRY_BYTES + index.text_bytes))?;
+        self.memory.resize(self.memory.counted().saturating_sub(index.bytes()))?;
         Ok(true)
     }
 
@@ -80,6 +80,11 @@ impl HypotheticalIndexes {
 }
 
 impl Imagined {
+    /// The memory of one copy of its definition.
+    pub fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.text_bytes
+    }
+
     /// # Errors
     /// Those of CREATE INDEX. The table or a column may have been dropped or changed since the index was imagined.
     pub fn in_catalog(&self, catalog: &Catalog, names: Names<'_>) -> SqlResult<Hypothetical> {

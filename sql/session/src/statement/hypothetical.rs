@@ -14,6 +14,7 @@ use executor::statement::Outcome;
 use executor::stream::RowStream;
 use plan::{Plan, Planned};
 use schema_changes::hypothetical::assuming;
+use sql_base::memory::Kept;
 use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,7 +34,8 @@ pub(super) async fn explain(
     ctx: &ExecContext,
     prepared: &Prepared,
 ) -> SqlResult<Outcome> {
-    let catalog = Arc::new(catalog_for(session, planned, ctx)?);
+    let memory = Kept::new();
+    let catalog = Arc::new(catalog_for(session, planned, ctx, &memory)?);
     let parsed =
         prepared.parsed.as_ref().ok_or_else(|| SqlError::internal("EXPLAIN has no text"))?;
     let planned = session.bind_on(&catalog, parsed, &prepared.param_types)?;
@@ -48,7 +50,12 @@ pub(super) async fn explain(
 }
 
 /// Leaves out the indexes that no longer fit their tables, and those on tables that the current role may not read in full.
-fn catalog_for(session: &Session, planned: &Planned, ctx: &ExecContext) -> SqlResult<Catalog> {
+fn catalog_for(
+    session: &Session,
+    planned: &Planned,
+    ctx: &ExecContext,
+    memory: &Kept,
+) -> SqlResult<Catalog> {
     let catalog = &*ctx.catalog;
     let mut reached = BTreeSet::<Oid>::new();
     for used in &planned.uses {
@@ -64,6 +71,9 @@ fn catalog_for(session: &Session, planned: &Planned, ctx: &ExecContext) -> SqlRe
     for index in all {
         ctx.check_cancel()?;
         if ctx.host.rights().reads_table(Some(index.new.table), catalog) {
+            // Each partition gets a descriptor of its own, and the catalog a copy of that.
+            let tables = catalog.table_tree(index.new.table).len();
+            memory.bytes(2 * tables * index.bytes())?;
             added.extend(index.in_catalog(catalog, Names::qualifying(ctx.database)));
         }
     }
