@@ -96,10 +96,10 @@ class Run:
         self.arguments = arguments
         path = "search_path = generated"
         common = [path, f"statement_timeout = '{arguments.timeout_seconds}s'"]
-        self.reference = Session(reference, [path, *REFERENCE_SETTINGS], shards=False)
+        self.reference = Session(reference, [path, *REFERENCE_SETTINGS])
         self.modes = open_modes(arguments, nodes, common)
         self.writer = Writer(
-            Session(reference, [path, *REFERENCE_SETTINGS, "statement_timeout = '60s'"], shards=False),
+            Session(reference, [path, *REFERENCE_SETTINGS, "statement_timeout = '60s'"]),
             [Session(url, common, splits=len(nodes) > 1) for url in nodes],
         )
         self.seeds = self.compared = self.with_rows = self.differences = 0

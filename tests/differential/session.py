@@ -31,15 +31,15 @@ class Result:
 
 
 class Session:
-    def __init__(self, url: str, settings: list[str], splits: bool = False, shards: bool = True) -> None:
+    def __init__(self, url: str, settings: list[str], splits: bool = False) -> None:
         self.url = url
         # Whether `install` splits the tables into ranges.
         self.splits = splits
-        # Whether it creates hash-sharded keys, which PostgreSQL lacks.
-        self.shards = shards
         self.settings = settings
         self.zone = "UTC"
         self.connect()
+        # Whether it creates hash-sharded keys, which PostgreSQL lacks.
+        self.shards = self.execute("SELECT current_setting('executor', true)").get_value(0, 0) is not None
 
     def connect(self) -> None:
         self.connection = psycopg.connect(self.url, autocommit=True, client_encoding="UTF8")
