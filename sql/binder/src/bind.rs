@@ -83,7 +83,7 @@ fn bind_once(
     binder.witnesses = witnesses;
     let hints = statement.hints.as_deref().filter(|_| !context.rights.is_for_stored_text());
     let hints = hints.map(Hints::parse).filter(|own| !own.list().is_empty());
-    binder.is_hinted = hints.is_some();
+    binder.is_hinted = hints.as_ref().is_some_and(Hints::can_steer);
     binder.found.ignored.clone_from(&statement.ignored);
     binder.national = national;
     binder.scanned_system_columns.clone_from(system_columns);

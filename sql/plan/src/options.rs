@@ -35,7 +35,7 @@ impl Options {
 pub enum VectorIndexes {
     #[default]
     ByCost,
-    /// The transaction cannot search them.
+    /// The transaction cannot search them, or the answer must be exact.
     Unusable,
 }
 

@@ -12,7 +12,7 @@ use crate::hints::{
     ExecutedPlan, Hint, Hints, Kind, Outline, PinOutcome, Report, Steerable, Verdict,
 };
 use crate::optimize::Plans;
-use crate::options::{Methods, Options};
+use crate::options::{Methods, Options, VectorIndexes};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use syntax::Result;
 
@@ -44,23 +44,29 @@ pub fn steered<T>(
 ) -> Result<T> {
     let Some((statement, number)) = plans.query() else { return Ok(optimize(None, options)?.0) };
     let steering = steering.filter(|own| Arc::ptr_eq(&own.statement, statement));
+    let hints = statement.hints.as_ref().filter(|_| !options.ignores_hints);
     if let Some(steering) = steering
         && let Some(pin) = steering.pin_in_force()
     {
-        let (plan, report) = optimize(Some(pin), pin.applied_to(without_switches(options)))?;
+        let (plan, report) = optimize(Some(pin), pin.applied_to(under_pin(options, hints)))?;
         if report.unfit.is_none() {
             steering.record(number, report);
             return Ok(plan);
         }
         *steering.state() = State { skipped: report.unfit.clone(), reports: Vec::new() };
     }
-    let hints = statement.hints.as_ref().filter(|_| !options.ignores_hints);
     let (plan, report) = optimize(hints, hints.map_or(options, |own| own.applied_to(options)))?;
     steering.inspect(|steering| steering.record(number, report));
     Ok(plan)
 }
 
-fn without_switches(options: Options) -> Options {
+/// A pin replaces the switches and the statement's `hints`. But they may ask for an exact answer, which no pin makes approximate.
+fn under_pin(mut options: Options, hints: Option<&Arc<Hints>>) -> Options {
+    if options.disabled.has(Methods::INDEX_SCAN)
+        || hints.is_some_and(|hints| hints.may_avoid_vector_index())
+    {
+        options.vector_indexes = VectorIndexes::Unusable;
+    }
     let disabled = options.disabled.only(Methods::PARTITION_PRUNING);
     Options { disabled, keeps_join_order: false, ..options }
 }

@@ -366,3 +366,42 @@ async fn a_pin_counts_for_all_queries_of_its_statement_or_for_none() {
     ];
     check(&mut c, cases).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pin_makes_no_exact_search_approximate() {
+    let mut c = Database::new().connect().await;
+    let tables: &[(&str, &[&str])] = &[
+        ("create extension vector", &[]),
+        ("create table e (id int primary key, v vector(2))", &[]),
+        ("create index e_v on e using hnsw (v vector_l2_ops)", &[]),
+    ];
+    check(&mut c, tables).await;
+    let sql = "select id from e order by v <-> '[1,1]' limit 2";
+    let id = property(&mut c, "Query Identifier", sql).await;
+    let pin = format!("select shanghai.pin_hints({id}, 'IndexScan(e e_v) Ordered(e)')");
+    let (plain, hinted) = (format!("? {sql}"), format!("? /*+ NoIndexScan(e) */ {sql}"));
+    let cases: &[(&str, &[&str])] = &[
+        (&pin, &[]),
+        (&plain, &["Pin: used", "using e_v"]),
+        (&hinted, &["Pin: skipped", "Seq Scan on e"]),
+        ("set enable_indexscan = off", &[]),
+        (&plain, &["Pin: skipped", "Seq Scan on e"]),
+    ];
+    check(&mut c, cases).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_regular_expressions_are_refused_before_they_are_compiled() {
+    let long = format!("? select /*+ IndexScanRegexp(a {}) */ * from a", r"\w".repeat(513));
+    check(&mut with_tables().await, &[(&long, &["longer than 1 kB in all"])]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hints_of_another_dialect_keep_a_statement_on_its_short_path() {
+    // Only a plan of the optimizer has an outline.
+    let cases: &[(&str, &[&str])] = &[
+        ("! select /*+ IndexScan(a) */ s from a where id = 1", &["Outline"]),
+        ("! select /*+ FIRST_ROWS(1) */ s from a where id = 1", &["no such hint", "!Outline"]),
+    ];
+    check(&mut with_tables().await, cases).await;
+}

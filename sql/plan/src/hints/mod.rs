@@ -139,6 +139,27 @@ impl Hints {
         &self.0
     }
 
+    /// False if no plan could follow any of them, as with the hints of another database system.
+    pub fn can_steer(&self) -> bool {
+        self.0.iter().any(|hint| !matches!(hint.kind, Kind::Invalid(_) | Kind::Unusable(_)))
+    }
+
+    /// Whether one of them could keep a scan off a vector index, to get an exact answer.
+    pub(crate) fn may_avoid_vector_index(&self) -> bool {
+        self.0.iter().any(|hint| match hint.kind {
+            Kind::Scan { methods, is_negated: true, .. } => methods.has(Methods::INDEX_SCAN),
+            // An index of another kind may be named.
+            Kind::Scan { methods, ref indexes, .. } => {
+                methods != Methods::INDEX_SCAN || *indexes != Indexes::Any
+            }
+            Kind::DisableIndex(_) | Kind::Feature { feature: Feature::Ordered, is_on: false } => {
+                true
+            }
+            Kind::Set(Setting::Enable(Methods::INDEX_SCAN, is_on)) => !is_on,
+            _ => false,
+        })
+    }
+
     /// A message for each syntax error.
     pub fn errors(&self) -> Vec<String> {
         let error = |hint: &Hint| match hint.kind {

@@ -15,6 +15,8 @@ const ARGUMENTS_MAX: usize = 128;
 /// Regular expressions in all hints together, and the size of each when compiled.
 const PATTERNS_MAX: usize = 32;
 const PATTERN_BYTES_MAX: usize = 64 << 10;
+/// Of their texts together. Before it checks that size, the compiler spends up to 3 kB and a millisecond on each byte.
+const PATTERN_TEXT_BYTES_MAX: usize = 1 << 10;
 /// PostgreSQL's limit for `max_parallel_workers_per_gather`.
 const WORKERS_MAX: usize = 1024;
 /// So many characters of text that is no hint are reported.
@@ -51,7 +53,8 @@ pub(super) fn hints(text: &str) -> Vec<Hint> {
     if text.len() > TEXT_BYTES_MAX {
         return vec![invalid(text, "the hints are longer than 256 kB")];
     }
-    let (mut parser, mut hints) = (Parser { rest: text, arguments: 0, patterns: 0 }, Vec::new());
+    let mut parser = Parser { rest: text, arguments: 0, patterns: 0, pattern_text_bytes: 0 };
+    let mut hints = Vec::new();
     while let rest = parser.rest.trim_start()
         && !rest.is_empty()
     {
@@ -111,6 +114,7 @@ struct Parser<'t> {
     arguments: usize,
     /// Of all hints so far.
     patterns: usize,
+    pattern_text_bytes: usize,
 }
 
 impl Parser<'_> {
@@ -230,6 +234,10 @@ impl Parser<'_> {
         self.patterns += words.len();
         if self.patterns > PATTERNS_MAX {
             return Err("the hints have more than 32 regular expressions");
+        }
+        self.pattern_text_bytes += words.iter().map(String::len).sum::<usize>();
+        if self.pattern_text_bytes > PATTERN_TEXT_BYTES_MAX {
+            return Err("the regular expressions are longer than 1 kB in all");
         }
         let pattern = |word: &String| {
             let mut builder = regex::RegexBuilder::new(word);
