@@ -24,9 +24,21 @@ impl DiskGate<'_> {
     #[inline]
     pub fn add(self, groups: &[GroupId], bytes: usize) -> SqlResult<()> {
         match self.resources.has_disk_limits() {
-            true => self.added.lock().as_mut().add(self.resources, groups, bytes),
+            true => self
+                .added
+                .lock()
+                .as_mut()
+                .add(self.resources, groups, bytes)
+                .map_err(|full| full.refuse(bytes as u64)),
             false => Ok(()),
         }
+    }
+
+    /// The same for a writer that cannot fail. If this is false, nothing is counted, and it must leave the write to one that can.
+    #[inline]
+    pub fn try_add(self, groups: &[GroupId], bytes: usize) -> bool {
+        !self.resources.has_disk_limits()
+            || self.added.lock().as_mut().add(self.resources, groups, bytes).is_ok()
     }
 }
 
@@ -44,7 +56,13 @@ struct Added {
 }
 
 impl AddedData {
-    fn add(&mut self, resources: &Resources, groups: &[GroupId], bytes: usize) -> SqlResult<()> {
+    /// Counts `bytes` for all `groups`, or returns the one that has no room.
+    fn add(
+        &mut self,
+        resources: &Resources,
+        groups: &[GroupId],
+        bytes: usize,
+    ) -> Result<(), &Added> {
         if self.is_exempt || bytes == 0 {
             return Ok(());
         }
@@ -54,49 +72,42 @@ impl AddedData {
                 self.groups.push(Added { used_before: group.disk_bytes(), group, bytes: 0 });
                 self.groups.len() - 1
             });
-            self.groups[at].add(bytes as u64)?;
+            if !self.groups[at].has_room(bytes as u64) {
+                return Err(&self.groups[at]);
+            }
         }
+        let counted = self.groups.iter_mut().filter(|own| groups.contains(&own.group.id));
+        counted.for_each(|own| own.bytes += bytes as u64);
         Ok(())
     }
 
-    /// The transaction stores writes that were acknowledged earlier, so it must not be refused.
+    /// The transaction stores or brings back writes that were acknowledged earlier, so it must not be refused.
     pub fn exempt(&mut self) {
         self.is_exempt = true;
     }
 }
 
 impl Added {
-    fn add(&mut self, bytes: u64) -> SqlResult<()> {
-        let Some(bytes_max) = self.group.disk_bytes_max() else { return Ok(()) };
+    fn has_room(&self, bytes: u64) -> bool {
+        let Some(bytes_max) = self.group.disk_bytes_max() else { return true };
         let (used, added) = (self.group.disk_bytes(), self.bytes + bytes);
         // A later measurement may include some of this transaction's bytes.
-        if (used + bytes).max(self.used_before.min(used) + added) <= bytes_max {
-            self.bytes = added;
-            return Ok(());
-        }
+        (used + bytes).max(self.used_before.min(used) + added) <= bytes_max
+    }
+
+    fn refuse(&self, bytes: u64) -> SqlError {
+        let bytes_max = self.group.disk_bytes_max().unwrap_or_default();
+        let (used, added) = (self.group.disk_bytes(), self.bytes + bytes);
         self.group.count_refusal();
         let [bytes_max, used, added] = [bytes_max, used, added].map(|own| size_text(own as usize));
         let message = format!("{} is reached", self.group.describe(Limit::Disk));
-        Err(SqlError::new(sqlstate::DISK_FULL, message)
+        SqlError::new(sqlstate::DISK_FULL, message)
             .with_detail(format!(
                 "The limit is {bytes_max}, {used} are in use, and this transaction adds {added}."
             ))
             .with_hint(
                 "Delete, truncate or drop data, or have a superuser raise disk_limit. \
                  Rows deleted from a large table count until garbage collection has removed them.",
-            ))
+            )
     }
-}
-
-/// How many more bytes `groups` may store. A writer that cannot fail leaves a larger write to one that can.
-#[inline]
-pub fn room(resources: &Resources, groups: &[GroupId]) -> u64 {
-    if !resources.has_disk_limits() {
-        return u64::MAX;
-    }
-    let room = |id: &GroupId| {
-        let group = resources.group(*id);
-        Some(group.disk_bytes_max()?.saturating_sub(group.disk_bytes()))
-    };
-    groups.iter().filter_map(room).min().unwrap_or(u64::MAX)
 }

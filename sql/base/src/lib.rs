@@ -7,6 +7,7 @@
 //! spill.rs          temporary files, their limit and their encryption
 //! sharing.rs        which holder of a shared value counts it
 //! memory.rs         the memory budget of a node's statements
+//! latch.rs          a mutex whose users no weight holds back
 //! cpu.rs            keeps long computations from starving the runtime
 //! resources/        what roles and databases use, and their limits
 //! limits.rs         the time limits of a statement
@@ -16,6 +17,7 @@
 
 pub mod cpu;
 pub mod disk_space;
+pub mod latch;
 pub mod limits;
 pub mod memory;
 pub mod peer_messages;

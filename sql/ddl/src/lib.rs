@@ -341,6 +341,7 @@ impl SchemaChange {
             (Arc::new(ctx.with_catalog(self.catalog().clone(), &[])), self.past.as_deref());
         if let Some(past) = past {
             past.note_recovery(|oid| self.more.recovered.contains(&oid), ctx)?;
+            ctx.host.uncommitted().lock().added.exempt();
         }
         match (self.more.copy.take(), past) {
             (Some(copy), _) => {

@@ -14,6 +14,8 @@ use core_domain::{
     Value, WaitPolicy,
 };
 use parking_lot::Mutex;
+use sql_base::cpu::Passing;
+use sql_base::latch::Latch;
 use sql_error::{SqlError, SqlResult};
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,12 +29,12 @@ const COUNTER: Counter = Counter { id: 0, generation: [0; 4] };
 pub struct NumberBlocks {
     kv: Arc<dyn KvStore>,
     block: Mutex<Range<i64>>,
-    filling: tokio::sync::Mutex<()>,
+    filling: Latch,
 }
 
 impl NumberBlocks {
     pub fn new(kv: Arc<dyn KvStore>) -> Self {
-        Self { kv, block: Mutex::new(0..0), filling: tokio::sync::Mutex::new(()) }
+        Self { kv, block: Mutex::new(0..0), filling: Latch::default() }
     }
 
     /// `count` fresh row ids, ascending, none below `min`. The counter is never below a table's minimum.
@@ -97,6 +99,7 @@ impl NumberBlocks {
 
     /// Also returns the timestamp of its commit.
     async fn fetch(&self, count: i64) -> SqlResult<(Range<i64>, Timestamp)> {
+        let _passing = Passing::begin();
         loop {
             let txn = self.kv.begin(TxnOptions::default()).await?;
             txn.begin_statement(StatementMode::Strong).await?;

@@ -27,6 +27,7 @@ use core_domain::{
 use parking_lot::Mutex;
 use reserves::Reserves;
 use resets::{LockedSequence, Reset, Resets};
+use sql_base::latch::Latch;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -52,7 +53,7 @@ pub struct Sequences {
     blocks_fetched: AtomicU64,
     counters: Mutex<HashMap<u32, ordered::CounterState>>,
     /// Held while a block is fetched.
-    filling: Mutex<HashMap<u32, Arc<tokio::sync::Mutex<()>>>>,
+    filling: Mutex<HashMap<u32, Arc<Latch>>>,
     /// When a provisional write last failed to check a block.
     cut_off_at: Mutex<Option<Instant>>,
     reserves: Reserves,
@@ -124,7 +125,7 @@ impl Sequences {
         }
     }
 
-    fn filling(&self, sequence: u32) -> Arc<tokio::sync::Mutex<()>> {
+    fn filling(&self, sequence: u32) -> Arc<Latch> {
         self.filling.lock().entry(sequence).or_default().clone()
     }
 

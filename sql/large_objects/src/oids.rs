@@ -4,6 +4,7 @@ use catalog::large_objects::{Part, Storage, address};
 use catalog::{FIRST_NORMAL_OID, Oid};
 use core_domain::{KvReads, KvStore, ReadAt, ScanOptions, TableId};
 use parking_lot::Mutex;
+use sql_base::cpu::Passing;
 use sql_base::records;
 use sql_error::SqlResult;
 use std::collections::HashMap;
@@ -29,6 +30,7 @@ impl OidBlocks {
 }
 
 async fn reserve(kv: &dyn KvStore, storage: Storage) -> SqlResult<Range<Oid>> {
+    let _passing = Passing::begin();
     let (txn, key) = (records::begin(kv).await?, storage.counter_key());
     let stored = records::lock_value(&*txn, &key).await?;
     let counter = stored.and_then(|bytes| bytes.first_chunk().copied()).map(Oid::from_be_bytes);

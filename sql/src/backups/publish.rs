@@ -139,6 +139,7 @@ impl Publication<'_> {
         let mut warnings = messages(&update);
         update.dropped_spans.iter().try_for_each(|span| txn.drop_span(span))?;
         let ctx = session.begin_in(restored.database).await?;
+        ctx.host.uncommitted().lock().added.exempt();
         for conversion in &restored.conversions {
             let converting =
                 ddl::convert_rows(conversion, &mut restored.identifiers, ReadAt::Latest, &ctx);

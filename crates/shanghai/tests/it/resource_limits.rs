@@ -171,6 +171,12 @@ fn a_disk_limit_refuses_new_data_until_space_is_freed() {
     assert_refused(&tenant, copy, &of_role);
     let large = format!("INSERT INTO t VALUES (0, {})", incompressible(2 << 20));
     assert_refused(&tenant, &large, &of_role);
+    let (mut session, note) = (connect(&tenant), "x".repeat(1500));
+    session("BEGIN");
+    let mut answers =
+        (1000..2000).map(|id| session(&format!("INSERT INTO t VALUES ({id}, '{note}')")));
+    assert!(answers.any(|answer| answer.contains("53100")), "single-row inserts are not counted");
+    session("ROLLBACK");
 
     answer(&admin, "ALTER ROLE tenant RESET ALL\nALTER DATABASE own SET disk_limit = '200kB'");
     let started = Instant::now();
@@ -194,6 +200,8 @@ fn a_disk_limit_refuses_new_data_until_space_is_freed() {
         );
     }
     answer(&admin, "CREATE TABLE elsewhere AS SELECT 1");
+    answer(&tenant, "TRUNCATE child");
+    answer(&node.server().with_database("own"), "UNTRUNCATE child");
     assert_eq!(answer(&tenant, "SELECT id FROM t WHERE id = 2 FOR UPDATE"), "2");
     answer(
         &tenant,

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A poll passes early in a transaction, so a short one is never held back while it has locks. It also passes while the transaction
-//! commits, and when it may bring the client's next message. A session whose locks others wait for takes no turns at all. All
+//! commits or has a latch, and when it may bring the client's next message. A session whose locks others wait for takes no turns at all. All
 //! of these are charged, so the account's other tasks wait for longer.
 
 use super::account::{Account, Consumer};
@@ -96,7 +96,7 @@ impl Charged {
     #[inline]
     pub fn poll_ready(&mut self, now: Instant, context: &Context<'_>) -> Poll<()> {
         let Some(task) = &mut self.0 else { return Poll::Ready(()) };
-        if task.may_pass || !task.lacks_turn() || with_task(|_| ()).is_some() {
+        if task.may_pass || !task.lacks_turn() || task.is_passing() || with_task(|_| ()).is_some() {
             return Poll::Ready(());
         }
         // The statement's own timer, or the cancel request, has woken the task.
@@ -158,7 +158,19 @@ pub fn needs_turn(begins_transaction: bool) -> bool {
 
 /// Waits for the running task's turn. Dropping it gives up the place in the queue.
 pub async fn turn() {
-    let _passing = Passing::begin();
+    struct Waiting;
+
+    impl Drop for Waiting {
+        fn drop(&mut self) {
+            with_task(|task| {
+                task.may_pass = false;
+                task.give_up_ticket();
+            });
+        }
+    }
+
+    with_task(|task| task.may_pass = true);
+    let _waiting = Waiting;
     poll_fn(|context| {
         let polled = with_task(|task| match task.lacks_turn() {
             true => task.poll_turn(Instant::now(), context.waker()),
@@ -169,25 +181,17 @@ pub async fn turn() {
     .await;
 }
 
-/// While it lives, the running task's polls wait for no turn. It is for a commit, which other transactions wait for in ways that no
-/// lock table shows.
-pub struct Passing(());
+/// While it lives, the task that has begun it waits for no turn. It is for work that others wait for in ways that the lock tables do not
+/// trace to the session: a commit, a [`Latch`](crate::latch::Latch), a side transaction on a key of the whole cluster.
+#[must_use]
+pub struct Passing {
+    _pass: Option<Arc<()>>,
+}
 
 impl Passing {
     #[inline]
     pub fn begin() -> Self {
-        with_task(|task| task.may_pass = true);
-        Self(())
-    }
-}
-
-impl Drop for Passing {
-    #[inline]
-    fn drop(&mut self) {
-        with_task(|task| {
-            task.may_pass = false;
-            task.give_up_ticket();
-        });
+        Self { _pass: with_task(|task| task.passes.clone()) }
     }
 }
 
@@ -199,7 +203,7 @@ pub(crate) fn checkpoint(now: Instant, is_interrupted: impl Fn() -> bool) -> boo
             task.charge(now);
         }
         // Credit lets a task go on that has waited in the middle of its poll.
-        task.credit.is_zero() && task.lacks_turn() && !task.try_turn(now)
+        task.credit.is_zero() && task.lacks_turn() && !task.is_passing() && !task.try_turn(now)
     });
     if must_wait == Some(true) {
         pause();
@@ -254,13 +258,18 @@ struct Task {
     is_timed: bool,
     /// `None` while it does not run.
     uncharged_since: Option<Instant>,
+    /// The thread's clock at that time, if it is weighted. An estimate would make it pay for being preempted.
+    thread_clock: Option<Duration>,
     ticket: Ticket,
     /// What is left of its slice.
     credit: Duration,
     short_work_left: Duration,
     /// Its next turn begins a transaction.
     is_new: bool,
+    /// Its next poll may bring a message, or asks for its turn by itself.
     may_pass: bool,
+    /// Each [`Passing`] has a reference.
+    passes: Arc<()>,
 }
 
 impl Task {
@@ -269,11 +278,13 @@ impl Task {
             consumer,
             is_timed,
             uncharged_since: None,
+            thread_clock: None,
             ticket: Ticket::None,
             credit: Duration::ZERO,
             short_work_left: Duration::ZERO,
             is_new: false,
             may_pass: false,
+            passes: Arc::default(),
         }
     }
 
@@ -289,6 +300,10 @@ impl Task {
             Ticket::Waiting(_) => true,
             Ticket::Running(_) => false,
         }
+    }
+
+    fn is_passing(&self) -> bool {
+        Arc::strong_count(&self.passes) > 1
     }
 
     fn has_used_slice(&self, now: Instant) -> bool {
@@ -369,7 +384,10 @@ impl Task {
     #[inline]
     fn resume(&mut self, now: Instant) {
         if self.is_timed {
-            thread_time::begin(now);
+            self.thread_clock = self.is_weighted().then(thread_time::thread_clock);
+            if self.thread_clock.is_none() {
+                thread_time::begin(now);
+            }
             self.uncharged_since = Some(now);
         }
     }
@@ -389,7 +407,13 @@ impl Task {
         let Some(since) = self.uncharged_since else { return };
         self.uncharged_since = Some(now);
         let elapsed = now.saturating_duration_since(since);
-        let used = thread_time::end(elapsed, now);
+        let used = match &mut self.thread_clock {
+            Some(last) => {
+                let clock = thread_time::thread_clock();
+                clock.saturating_sub(std::mem::replace(last, clock))
+            }
+            None => thread_time::end(elapsed, now),
+        };
         self.consumer.account.count_cpu(used);
         if self.is_weighted() || matches!(self.ticket, Ticket::Running(_)) {
             self.pay(elapsed, used, now);
@@ -398,9 +422,10 @@ impl Task {
 
     fn pay(&mut self, elapsed: Duration, used: Duration, now: Instant) {
         let is_short = used < self.short_work_left;
-        // It pays at least for the time in which it has occupied a thread. Shares then hold even if other processes take some cores.
-        let caused = if is_short { used.mul_f64(SHORT_WORK_FACTOR) } else { used };
-        let time = elapsed.min(TURN_MAX).max(caused);
+        // Long work pays for the time in which it has occupied a thread, so shares hold even if other processes take some cores. Short
+        // work is preempted by the threads that it wakes and by its neighbours. That has slowed it already.
+        let elapsed = elapsed.min(TURN_MAX);
+        let time = if is_short { used.mul_f64(SHORT_WORK_FACTOR) } else { elapsed.max(used) };
         self.short_work_left = self.short_work_left.saturating_sub(used);
         self.credit = self.credit.saturating_sub(time);
         let ticket = match self.ticket {
@@ -410,7 +435,7 @@ impl Task {
         if ticket.is_some() {
             self.ticket = Ticket::None;
         }
-        let cost = Cost { time, is_short };
+        let cost = Cost { time, elapsed, is_short };
         self.consumer.account.with_turns(now, |turns| turns.finish(ticket, cost, now));
     }
 }
@@ -421,5 +446,56 @@ impl Drop for Task {
         if let Ticket::Running(ticket) = self.ticket {
             self.consumer.account.with_turns(Instant::now(), |turns| turns.cancel(ticket));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::latch::Latch;
+    use crate::resources::Resources;
+
+    /// A task whose account stays in debt, and a time at which it is.
+    fn in_debt() -> (Charged, Instant) {
+        let resources = Resources::default();
+        resources.node.is_weighted.store(true, Ordering::Relaxed);
+        let (consumer, hour) = (resources.consumer(1, 1), Duration::from_secs(3600));
+        let now = Instant::now() + hour;
+        consumer.account.with_turns(now, |turns| {
+            turns.allow(0.0, now);
+            turns.finish(None, Cost { time: hour, elapsed: hour, is_short: false }, now);
+        });
+        (Charged::new(Some(consumer)), now)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_task_takes_no_turn_while_it_waits_for_a_latch_or_has_one() {
+        let ((mut task, now), latch) = (in_debt(), Latch::<()>::default());
+        let mut context = Context::from_waker(Waker::noop());
+        let (other, mut locking) = (latch.try_lock(), pin!(latch.lock()));
+        assert!(task.run(Instant::now(), || locking.as_mut().poll(&mut context)).0.is_pending());
+        drop(other);
+        assert!(task.poll_ready(now, &context).is_ready());
+        let guard = task.run(Instant::now(), || locking.as_mut().poll(&mut context)).0;
+        task.run(Instant::now(), || {
+            drop(Passing::begin());
+            checkpoint(now, || panic!("it sleeps with the latch"));
+        });
+        assert!(guard.is_ready() && task.poll_ready(now, &context).is_ready());
+        drop(guard);
+        assert!(task.poll_ready(now, &context).is_pending());
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn time_off_the_processor_does_not_end_short_work() {
+        let (mut task, _) = in_debt();
+        task.run(Instant::now(), || {
+            with_task(|task| task.short_work_left = SHORT_WORK_MAX);
+        });
+        // Other work of the thread, which an estimate by its clock would take for the task's.
+        let began = thread_time::thread_clock();
+        while thread_time::thread_clock() < began + 2 * SHORT_WORK_MAX {}
+        task.run(Instant::now(), || std::thread::sleep(2 * SHORT_WORK_MAX));
+        assert!(!task.0.unwrap().lacks_turn());
     }
 }

@@ -60,7 +60,7 @@ fn open(now: Instant, clock: Duration, ratio: u32) {
 }
 
 #[allow(unsafe_code)]
-fn thread_clock() -> Duration {
+pub(super) fn thread_clock() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is valid for the call, which writes nothing else.
     unsafe { libc::clock_gettime(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut time) };

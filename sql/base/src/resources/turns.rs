@@ -55,7 +55,10 @@ pub(super) enum Class {
 /// What a task has used.
 #[derive(Clone, Copy)]
 pub(super) struct Cost {
+    /// What it pays.
     pub time: Duration,
+    /// How long it has occupied a thread. Its account wants cores for that long.
+    pub elapsed: Duration,
     /// It was a poll early in a transaction.
     pub is_short: bool,
 }
@@ -153,7 +156,8 @@ impl<T> Turns<T> {
             self.lead_of_new = (self.lead_of_new + lead).clamp(-LEAD_MAX, LEAD_MAX);
         }
         self.balance = (self.balance - seconds).max(-DEBT_MAX * self.allowed_cores);
-        self.wanted += seconds * HEADROOM + if cost.is_short { SECONDS_PER_WAKE_UP } else { 0.0 };
+        let wanted = cost.time.max(cost.elapsed).as_secs_f64() * HEADROOM;
+        self.wanted += wanted + if cost.is_short { SECONDS_PER_WAKE_UP } else { 0.0 };
         self.has_short_work |= cost.is_short;
     }
 
@@ -279,7 +283,11 @@ mod tests {
             alarm = turns.new_alarm(now).or(alarm.filter(|due| *due > now));
             now = running.front().map(|(end, _)| *end).into_iter().chain(alarm).min().unwrap();
             if let Some((_, task)) = running.pop_front_if(|(end, _)| *end <= now) {
-                turns.finish(Some(tickets[task]), Cost { time: slice, is_short: false }, now);
+                turns.finish(
+                    Some(tickets[task]),
+                    Cost { time: slice, elapsed: slice, is_short: false },
+                    now,
+                );
                 tickets[task] = turns.enqueue(Class::Continued, task, now);
                 used += slice;
             }
@@ -327,7 +335,11 @@ mod tests {
             let name = turns.grant(now).unwrap();
             let time = if name == 'c' { 5 * MS } else { 2 * MS };
             now += 2 * time;
-            turns.finish(Some(turns.running[0].ticket), Cost { time, is_short: false }, now);
+            turns.finish(
+                Some(turns.running[0].ticket),
+                Cost { time, elapsed: time, is_short: false },
+                now,
+            );
             order.push(name);
         }
         assert_eq!(order, "rncnncnnnc");
@@ -340,7 +352,7 @@ mod tests {
             [(period / 10, 200, false), (period, 200, true), (period, 4, false)]
         {
             let mut turns = Turns::<()>::new(4.0, start);
-            turns.finish(None, Cost { time: used, is_short: true }, start);
+            turns.finish(None, Cost { time: used, elapsed: used, is_short: true }, start);
             turns.demand(period, start + period);
             turns.allow(1.0, start + period);
             assert_eq!(turns.try_begin(Class::New, sessions, start + period).is_none(), is_queued);
@@ -352,7 +364,7 @@ mod tests {
         let (start, period) = (Instant::now(), 50 * MS);
         let mut turns = Turns::new(4.0, start);
         for _ in 0..200 {
-            turns.finish(None, Cost { time: MS / 100, is_short: true }, start);
+            turns.finish(None, Cost { time: MS / 100, elapsed: MS / 100, is_short: true }, start);
         }
         assert!((1.1..1.2).contains(&turns.demand(period, start + period)));
         let ticket = turns.enqueue(Class::New, (), start + period);

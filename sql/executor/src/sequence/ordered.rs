@@ -13,7 +13,7 @@ use core_domain::limits::Limit;
 use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{KvResult, KvStore, KvTransaction, Timestamp};
 use sql_error::SqlResult;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// What this node knows of a sequence's counter.
 #[derive(Clone, Copy)]
@@ -109,6 +109,7 @@ impl Sequences {
     ) -> SqlResult<Option<Reservation>> {
         let oid = sequence.oid;
         let mut origin = self.origin(oid).await?;
+        let latch = OnceLock::new();
         let (mut op, mut filling) = (CounterOp::Take { count: size }, None);
         loop {
             let counter = counter(sequence, origin.resets);
@@ -123,8 +124,8 @@ impl Sequences {
                 return Ok(Some(Reservation { kv, counter, values, origin, taken_at, size }));
             }
             if filling.is_none() {
-                let turn = self.filling(oid);
-                filling = turn.clone().try_lock_owned().ok();
+                let turn = latch.get_or_init(|| self.filling(oid));
+                filling = turn.try_lock();
                 if filling.is_none() {
                     // Another session of this node is refilling the counter.
                     drop(turn.lock().await);

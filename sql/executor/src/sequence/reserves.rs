@@ -27,6 +27,7 @@ use core_domain::planted::{PlantedBug, is_planted};
 use core_domain::{Key, KvResult, KvStore, NodeId, Timestamp, record};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use sql_base::latch::Latch;
 use sql_base::records;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::collections::{BTreeMap, VecDeque};
@@ -55,7 +56,7 @@ pub struct Round<'a> {
 pub(super) struct Reserves {
     state: Mutex<State>,
     /// Held from a change of the stored state until that is on the disk.
-    changing: tokio::sync::Mutex<()>,
+    changing: Latch,
     /// A fetch has failed, and no round has reached a leader since.
     is_cut_off: AtomicBool,
 }
@@ -344,7 +345,7 @@ impl Reserves {
         });
         Self {
             state: Mutex::new(State { stored, ..State::default() }),
-            changing: tokio::sync::Mutex::default(),
+            changing: Latch::default(),
             is_cut_off: AtomicBool::new(false),
         }
     }

@@ -9,6 +9,7 @@ use super::footprint;
 use super::large_values::is_large;
 use super::row::{self, EntryChange, Placed, Rules};
 use crate::change_log::TableLog;
+use crate::execution::groups_of;
 use crate::large_values::has_externals;
 use crate::point::{PointKey, is_self_contained_or_generated};
 use crate::projection::project;
@@ -20,6 +21,7 @@ use core_domain::{Key, KvTransaction, LockMode, Timestamp, Value};
 use expr::{EvalContext, Expr};
 use plan::{Access, InsertOp, InsertSource, OltpPlan, Plan, TargetSource, WriteOp, WritePlan};
 use sql_base::Row;
+use sql_base::disk_space::DiskGate;
 use std::sync::Arc;
 use syntax::locks::RowLockWait;
 
@@ -51,6 +53,7 @@ pub struct Execution<'a> {
     pub row_id: &'a dyn Fn() -> Option<i64>,
     /// The transaction's buffer can take so many bytes without refusing any.
     pub bytes_max: usize,
+    pub disk: DiskGate<'a>,
 }
 
 /// `None` deletes.
@@ -203,11 +206,15 @@ impl SingleRow {
         };
         let output = self.output.as_ref().map(|exprs| project(exprs, &row, with.eval));
         let output = output.transpose().ok()?;
-        let bytes =
-            writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len));
+        let bytes = writes
+            .iter()
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Value::len))
+            .sum::<usize>();
         let logged = old.as_ref().map_or(0, Value::len)
             + self.log.as_deref().map_or(0, TableLog::heading_bytes);
-        if bytes.sum::<usize>() + logged > with.bytes_max {
+        if bytes + logged > with.bytes_max
+            || !(self.deletes() || with.disk.try_add(&groups_of(&self.table), bytes))
+        {
             return None;
         }
         // Only a transaction that has ended refuses these, and it refuses the ordinary way as well.

@@ -22,6 +22,8 @@ use core_domain::{
 };
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
+use sql_base::cpu::Passing;
+use sql_base::latch::Latch;
 use sql_error::{SqlError, SqlResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,7 +61,7 @@ pub(crate) struct LockRecords {
     held: RwLock<Arc<Grants>>,
     /// When `held` was read. It is current until the schema epoch passes this.
     read_at: AtomicU64,
-    loading: tokio::sync::Mutex<()>,
+    loading: Latch,
 }
 
 impl GrantId {
@@ -209,6 +211,7 @@ async fn update(
     mut change: impl FnMut(Vec<Grant>) -> Option<Update> + Send,
 ) -> SqlResult<()> {
     keys.push(held_key());
+    let _passing = Passing::begin();
     loop {
         let txn = kv.begin(TxnOptions::default()).await?;
         let updated = try_update(&*txn, &keys, &mut change).await;

@@ -30,6 +30,7 @@ use core_domain::{
     TxnOptions, WaitPolicy, out_of_line,
 };
 use parking_lot::{Mutex, RwLock};
+use sql_base::latch::Latch;
 use sql_base::resources::Resources;
 use sql_error::{SqlError, SqlResult};
 use std::collections::BTreeMap;
@@ -73,9 +74,9 @@ pub struct CatalogCache {
     past: Mutex<Option<Arc<Catalog>>>,
     /// A version that another node has committed; zero after a failure to load it.
     announced: AtomicU64,
-    loading: tokio::sync::Mutex<()>,
+    loading: Latch,
     /// On an edge node. `loading` may be held for as long as its link takes to fail.
-    following: tokio::sync::Mutex<()>,
+    following: Latch,
     /// This node's copy, and up to when it was the newest; until the first load.
     copy: Mutex<Option<(CatalogCopy, Timestamp)>>,
     /// If this node started with its copy or with what its replicas had: up to when that was the newest. Else zero.
@@ -98,8 +99,8 @@ impl CatalogCache {
             changes: RwLock::default(),
             past: Mutex::default(),
             announced: AtomicU64::new(0),
-            loading: tokio::sync::Mutex::new(()),
-            following: tokio::sync::Mutex::new(()),
+            loading: Latch::default(),
+            following: Latch::default(),
             copy: Mutex::default(),
             copied_at: AtomicU64::new(0),
         }

@@ -17,6 +17,7 @@ use crate::session_core::SessionCore;
 use core_domain::services::{Service, Tracker};
 use core_domain::{DomainEvent, KvStore, KvTransaction, NodeId, SeenEvent, Timestamp};
 use parking_lot::Mutex;
+use sql_base::latch::{Latch, LatchGuard};
 use sql_error::SqlResult;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -42,7 +43,7 @@ const EVERY_DATABASE: u32 = 0;
 pub(crate) struct Listeners {
     queue: Queue,
     index: Mutex<Index>,
-    position: tokio::sync::Mutex<Position>,
+    position: Latch<Position>,
     news: Arc<Notify>,
     /// Old entries are going to be deleted.
     is_tidying: AtomicBool,
@@ -142,7 +143,7 @@ impl Listeners {
         Arc::new(Self {
             queue: Queue::new(kv, readers),
             index: Mutex::default(),
-            position: tokio::sync::Mutex::default(),
+            position: Latch::default(),
             news: Arc::default(),
             is_tidying: AtomicBool::new(false),
             sent_bytes: AtomicU64::new(0),
@@ -269,7 +270,7 @@ impl Listeners {
     }
 
     /// Waits for the other readers unless the queue is unavailable: each of them would take seconds to fail then.
-    async fn lock_position(&self) -> SqlResult<tokio::sync::MutexGuard<'_, Position>> {
+    async fn lock_position(&self) -> SqlResult<LatchGuard<'_, Position>> {
         let unavailable = async {
             loop {
                 tokio::time::sleep(JOIN_CHECK_INTERVAL).await;

@@ -10,6 +10,7 @@ use catalog::{Catalog, Oid, persistence};
 use core_domain::{KvLocks, LockMode, WaitPolicy};
 use parking_lot::Mutex;
 use schema_changes::CatalogChange;
+use sql_base::cpu::Passing;
 use sql_base::records;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::ops::Range;
@@ -88,6 +89,7 @@ impl Server {
 
     /// Leases a block, and takes `count` OIDs from it.
     async fn lease_oids(&self, count: u32) -> SqlResult<Oid> {
+        let _passing = Passing::begin();
         let txn = records::begin(&*self.kv).await?;
         let newest = self.lock_catalog(&*txn, WaitPolicy::Wait(Some(LEASE_WAIT_MAX))).await?;
         let start = newest.next_oid();

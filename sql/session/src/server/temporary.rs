@@ -13,6 +13,7 @@ use catalog::temporary::{FIRST_TEMPORARY_GROUP, TemporaryIds};
 use core_domain::services::{Service, Tracker};
 use core_domain::{Key, KvStore, NodeId, Span, TableId};
 use parking_lot::Mutex;
+use sql_base::cpu::Passing;
 use sql_base::records;
 use sql_error::{SqlError, SqlResult, sqlstate};
 use std::sync::Arc;
@@ -49,6 +50,7 @@ impl Server {
     /// The system range is unavailable at the first call.
     pub(crate) async fn temporary_ids(&self) -> SqlResult<Arc<TemporaryIds>> {
         self.start_reclaiming();
+        let _passing = Passing::begin();
         self.temporary.ids.get_or_try_init(|| self.temporary.take_group()).await.cloned()
     }
 }

@@ -25,6 +25,7 @@ use executor::write::single_row::Execution;
 use expr::EvalContext;
 use futures::FutureExt;
 use plan::Plan;
+use sql_base::disk_space::DiskGate;
 use std::sync::Arc;
 use syntax::options::{TxnModes, TxnPlan};
 
@@ -200,11 +201,7 @@ fn run_single_row(
     let table = &write.statement.table;
     // Only the ordinary path spills.
     let buffered_max = BUFFERED_BYTES_MAX.min(session.effective.transaction_memory / 8);
-    let mut room = buffered_max.checked_sub(kv.summary().buffered_bytes)?;
-    if !write.statement.deletes() {
-        let groups = executor::execution::groups_of(table);
-        room = room.min(sql_base::disk_space::room(&session.server.shared.resources, &groups));
-    }
+    let room = buffered_max.checked_sub(kv.summary().buffered_bytes)?;
     let code = match write.code.get() {
         Some(code) => code,
         None => {
@@ -229,6 +226,10 @@ fn run_single_row(
             session.server.shared.numbers.try_row_id(code.table.row_id_min, source)
         },
         bytes_max: usize::try_from(room).ok()?,
+        disk: DiskGate {
+            resources: &session.server.shared.resources,
+            added: &session.core.uncommitted,
+        },
     })?;
     facts.keep();
     drop(telemetry::trace::span("single-row path"));
