@@ -527,7 +527,7 @@ const OWN: &[Spec] = &[
     ),
     user(
         "pg_hint_plan.parse_messages",
-        "info",
+        "log",
         Domain::Enum(&[
             "debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "info", "notice",
             "warning", "error",

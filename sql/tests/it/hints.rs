@@ -184,6 +184,8 @@ async fn explain_says_why_a_hint_was_not_used() {
             "? /*+ SeqScan(a) Leading((a */ select * from a",
             &["Used Hints: SeqScan(a)", "syntax error: a closing"],
         ),
+        ("show pg_hint_plan.parse_messages", &["log"]),
+        ("set pg_hint_plan.parse_messages = info", &[]),
         (
             "select /*+ FULL(a) ))( */ x, 'row' from a where id = 3",
             &["3|row", r#"INFO: pg_hint_plan: hint syntax error at or near "FULL(a)""#],
