@@ -62,6 +62,16 @@ impl Flight {
         Arc::new(Self { txn, min_commit, landed, hurry, is_called, applied: OnceLock::new() })
     }
 
+    /// Each once, in the order of first appearance. Callers wait in that order, so one by address would differ between two runs of a simulation.
+    pub fn distinct(mut flights: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
+        flights.dedup_by(|a, b| Arc::ptr_eq(a, b));
+        if flights.len() > 2 {
+            let mut seen = core_domain::hash::HashSet::default();
+            flights.retain(|flight| seen.insert(Arc::as_ptr(flight).addr()));
+        }
+        flights
+    }
+
     pub fn lingers(&self) -> bool {
         self.hurry.is_some()
     }
@@ -320,10 +330,7 @@ impl Flights {
     pub fn all(&self) -> Vec<Arc<Flight>> {
         let parts = self.many.iter().map(|many| &many.flight);
         let of_large = parts.chain(&self.deciding);
-        let mut all: Vec<Arc<Flight>> = self.on_keys().chain(of_large).cloned().collect();
-        all.sort_by_key(Arc::as_ptr);
-        all.dedup_by(|a, b| Arc::ptr_eq(a, b));
-        all
+        Flight::distinct(self.on_keys().chain(of_large).cloned().collect())
     }
 
     /// Leadership is lost: every record leaves, and who waited looks again.

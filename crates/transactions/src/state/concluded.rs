@@ -79,9 +79,6 @@ impl Concluded {
 
     /// The conclusions, each once.
     pub fn flights(self) -> Vec<Arc<Flight>> {
-        let mut flights: Vec<_> = self.0.into_values().map(|(flight, _)| flight).collect();
-        flights.sort_by_key(Arc::as_ptr);
-        flights.dedup_by(|a, b| Arc::ptr_eq(a, b));
-        flights
+        Flight::distinct(self.0.into_values().map(|(flight, _)| flight).collect())
     }
 }
