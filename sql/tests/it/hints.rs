@@ -187,7 +187,7 @@ async fn explain_says_why_a_hint_was_not_used() {
         ("show pg_hint_plan.parse_messages", &["log"]),
         ("set pg_hint_plan.parse_messages = info", &[]),
         (
-            "select /*+ FULL(a) ))( */ x, 'row' from a where id = 3",
+            "select /*+ FULL(a) ))( */ x, 'row' from a where x = 3 and y = 3",
             &["3|row", r#"INFO: pg_hint_plan: hint syntax error at or near "FULL(a)""#],
         ),
         (
