@@ -28,7 +28,7 @@ pub fn start(history: Arc<History>, engine: Arc<dyn Engine>, evaluator: Arc<Eval
         tracing::warn!(%error, "failed to read the history of plans");
     }
     Service::PlanHistory.spawn(|tracker| async move {
-        for round in 1.. {
+        for round in 1..=u64::MAX {
             tokio::time::sleep(SAVE_INTERVAL).await;
             // The space is needed for more important things. The history stays in memory meanwhile.
             if evaluator.is_disk_nearly_full() {

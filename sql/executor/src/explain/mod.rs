@@ -80,7 +80,7 @@ fn query_of(plan: &ExplainPlan) -> &Planned {
     match &plan.plan.plan {
         Plan::DeclareCursor(cursor) => &cursor.query,
         Plan::Ddl(ddl) => match &**ddl {
-            DdlPlan::CreateTableAs { query, .. } => &**query,
+            DdlPlan::CreateTableAs { query, .. } => query,
             _ => &plan.plan,
         },
         _ => &plan.plan,
