@@ -8,6 +8,7 @@
 //! All that a transaction reads is locked until its commit, or never goes back. So it is serializable, whatever its session's level.
 
 use super::failures::Failures;
+use super::grouping::Grouping;
 use super::locks::{LOCK_TIMEOUT, lock};
 use super::merge::Merge;
 use super::progress::{Ledger, Progress, Step};
@@ -69,6 +70,19 @@ pub(super) struct Failure {
     pub is_locked: bool,
 }
 
+/// Why a transaction has failed.
+struct Aborted {
+    error: SqlError,
+    /// The hint that was being written.
+    dot: Option<Dot>,
+}
+
+impl From<SqlError> for Aborted {
+    fn from(error: SqlError) -> Self {
+        Self { error, dot: None }
+    }
+}
+
 /// Ends at the first hint that fails. `tracker` gets the holders of the locks that it waits for. With a `priority`, each
 /// transaction waits for its turn on an overloaded node.
 pub(super) async fn merge_batch(
@@ -79,7 +93,7 @@ pub(super) async fn merge_batch(
     priority: Option<Priority>,
 ) -> Outcome {
     let (began, mut outcome) = (Instant::now(), Outcome::default());
-    let mut hints_max = TRANSACTION_SIZE.hints_max;
+    let mut grouping = Grouping::new(TRANSACTION_SIZE.hints_max);
     while outcome.tried < batch.hints.len()
         && (outcome.tried == 0 || began.elapsed() < BATCH_TIME_MAX)
     {
@@ -87,17 +101,19 @@ pub(super) async fn merge_batch(
             admission::controller().admit(priority).await;
         }
         let rest = &batch.hints[outcome.tried..];
-        let hints = &rest[..transaction_len(rest, hints_max)];
+        let hints = &rest[..transaction_len(rest, grouping.hints_max())];
         match merge_together(server, Batch { hints, ..batch }, failures, tracker).await {
             Ok(part) => {
                 outcome.tried += part.tried;
                 outcome.drained.extend(part.drained);
                 outcome.ahead.extend(part.ahead);
-                hints_max = (2 * hints_max).min(TRANSACTION_SIZE.hints_max);
+                grouping.note_commit();
             }
             // The others need not wait for what one of them meets.
-            Err(_) if hints.len() > 1 => hints_max = 1,
-            Err(error) => {
+            Err(Aborted { dot, .. }) if hints.len() > 1 => {
+                grouping.note_failure(hints.iter().position(|hint| Some(hint.dot) == dot));
+            }
+            Err(Aborted { error, .. }) => {
                 CodeProbe::ProvisionalWriteWaited.reach();
                 tracing::debug!(
                     target: "sql::handoff::drain",
@@ -159,7 +175,7 @@ async fn merge_together(
     batch: Batch<'_>,
     failures: &mut Failures,
     tracker: Option<&Tracker>,
-) -> SqlResult<Outcome> {
+) -> Result<Outcome, Aborted> {
     let mut session = inner_session(server, group(&batch.hints[0])).await?;
     if let Some(tracker) = tracker {
         server.background_waiters.add_session(session.core(), tracker);
@@ -175,7 +191,7 @@ async fn merge_in(
     session: &mut Session,
     batch: Batch<'_>,
     failures: &mut Failures,
-) -> SqlResult<Outcome> {
+) -> Result<Outcome, Aborted> {
     let kv = session.begin_internal().await?;
     let (mut ledger, committed_at) = lock_progress(&*kv, batch).await?;
     let mut outcome = Outcome { tried: batch.hints.len(), ..Outcome::default() };
@@ -210,7 +226,8 @@ async fn merge_in(
         if let Some(progress) = ledger.progress(origin)
             && !is_planted(PlantedBug::DrainedWithoutProgress)
         {
-            kv.put(Progress::key(Dot::new(origin, 0)), progress.encode())?;
+            kv.put(Progress::key(Dot::new(origin, 0)), progress.encode())
+                .map_err(SqlError::from)?;
         }
     }
     session.commit().await?;
@@ -257,7 +274,7 @@ async fn write_hints(
     ahead: &DotSet,
     records_repeats: bool,
     failures: &mut Failures,
-) -> SqlResult<Vec<ConflictRecord>> {
+) -> Result<Vec<ConflictRecord>, Aborted> {
     let mut records = Vec::new();
     if hints.is_empty() {
         return Ok(records);
@@ -265,13 +282,14 @@ async fn write_hints(
     let mut merge = Merge::begin(session, kv, hints, records_repeats).await?;
     let timeline = session.server().timeline();
     for hint in hints {
-        let met = merge.bring_in(session, hint, &timeline, failures).await?;
+        let aborted = |error: SqlError| Aborted { error, dot: Some(hint.dot) };
+        let met = merge.bring_in(session, hint, &timeline, failures).await.map_err(aborted)?;
         for ((record, sides), number) in met.into_iter().zip(0..) {
             if record.outcome == "refused" && ahead.contains(hint.dot) {
-                return Err(SqlError::new(
+                return Err(aborted(SqlError::new(
                     sqlstate::OBJECT_NOT_IN_PREREQUISITE_STATE,
                     "the write may depend on an earlier one that is not merged yet",
-                ));
+                )));
             }
             record.save(kv, ConflictId { dot: hint.dot, number }, sides)?;
             records.push(record);

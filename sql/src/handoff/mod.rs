@@ -20,6 +20,7 @@ mod decide;
 pub(crate) mod drain;
 mod failures;
 pub(crate) mod gateway;
+mod grouping;
 mod held_back;
 mod locks;
 mod mapping;
