@@ -102,7 +102,7 @@ suites: build
 release: build
 	@scripts/release $(BINARY) $(RELEASE) $(OPTIMISED)
 
-## dist: a tarball and a Debian package of the binary to ship; prints their paths last
+## dist: the binary to ship as a tarball, a Debian package, a wheel and an npm package, with checksums and licences; prints their paths last
 dist: release
 	@scripts/dist $(RELEASE) $(CARGO_TARGET_DIR)/dist
 
@@ -119,7 +119,7 @@ test-image: build setup-tests
 bench: release
 	scripts/bench --publish $(RELEASE) $(ARGS)
 
-## lint: clippy, ruff, mypy, shellcheck and ESLint on every file that scripts/lint-exempt.txt does not list
+## lint: clippy, ruff, mypy, shellcheck, ESLint, tsc and actionlint on every file that scripts/lint-exempt.txt does not list
 lint: setup-tests
 	scripts/lint
 
