@@ -21,8 +21,8 @@ pub(super) struct Attempt {
     pub dot: Dot,
     /// The write's tables have expressions whose results do not follow from the rows.
     pub runs_user_code: bool,
-    /// No other write in the transaction can be the cause.
-    pub is_alone: bool,
+    /// No other write has run before it in the transaction, so none can be the cause.
+    pub is_first: bool,
 }
 
 impl Failures {
@@ -39,7 +39,7 @@ impl Failures {
             [b'5', b'3' | b'5' | b'7', ..] => true,
             _ => return false,
         };
-        !(may_be_provoked && attempt.runs_user_code && attempt.is_alone)
+        !(may_be_provoked && attempt.runs_user_code && attempt.is_first)
             || self.0.entry(attempt.dot).or_insert_with(Instant::now).elapsed() < RETRY_PERIOD
     }
 

@@ -14,6 +14,7 @@ use super::mapping::{Mapping, Obstacle, hex, table_of};
 use super::marks::{self, Marks};
 use super::record::{ConflictRecord, Sides};
 use super::rows::{RowChange, runs_user_code, write_rows};
+use core_domain::token::Dot;
 use core_domain::{
     Hint, HintChange, Key, KvTransaction, ReadAt, TableId, Timeline, Timestamp, Value,
 };
@@ -43,8 +44,8 @@ pub(super) struct Merge {
     mappings: BTreeMap<TableId, Mapping>,
     ahead: Ahead,
     marks: Marks,
-    /// The transaction has only one hint.
-    is_alone: bool,
+    /// The transaction's first hint.
+    first: Option<Dot>,
     /// As [`Batch::records_repeats`](super::batch::Batch::records_repeats).
     records_repeats: bool,
 }
@@ -88,8 +89,14 @@ impl Merge {
             mappings.insert(id, Mapping::load(kv, id, &catalog, &server).await?);
         }
         let (ahead, marks) = (Ahead::default(), Marks::default());
-        let mut merge =
-            Self { ctx, mappings, ahead, marks, is_alone: hints.len() == 1, records_repeats };
+        let mut merge = Self {
+            ctx,
+            mappings,
+            ahead,
+            marks,
+            first: hints.first().map(|hint| hint.dot),
+            records_repeats,
+        };
         // All at once and in key order, as most transactions lock theirs. The order of the hints would cause many deadlocks.
         let rows = merge.keys_of(hints);
         if !rows.is_empty() {
@@ -128,7 +135,8 @@ impl Merge {
         }
         let lacks_defaults = meetings.iter().any(|meeting| meeting.change.lacks_defaults());
         let runs_user_code = lacks_defaults || has_user_code(&meetings, &ctx);
-        let attempt = Attempt { dot: hint.dot, runs_user_code, is_alone: self.is_alone };
+        let is_first = self.first == Some(hint.dot);
+        let attempt = Attempt { dot: hint.dot, runs_user_code, is_first };
         let rows = u32::try_from(meetings.len()).unwrap_or(u32::MAX);
         let timeout = runs_user_code.then_some(CODE_TIMEOUT + CODE_TIMEOUT_PER_ROW * rows);
         let deadline = timeout.map(|timeout| tokio::time::Instant::now() + timeout);
