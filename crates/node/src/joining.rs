@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 use storage::Engine;
 
 const GREETING_INTERVAL: Duration = Duration::from_millis(300);
+/// Nodes that are started together come up within moments, so the first pauses are shorter: each is a quarter of the time so far.
+const GREETING_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// Different failures to join that an edge node logs.
 const REASONS_MAX: usize = 100;
 /// How long a majority of the founders waits for the others. A running member of an earlier cluster calls within this time.
@@ -74,7 +76,7 @@ pub async fn take_identity(
         return Ok((remember(engine, identity, true)?, Vec::new()));
     }
     transport.register(HELLO_SERVICE, greeter.clone());
-    let (mut told, mut majority_since) = (String::new(), None);
+    let (began, mut told, mut majority_since) = (Instant::now(), String::new(), None);
     loop {
         let resolved = discovery::resolve(&config.join).await;
         greeter.set_join(resolved.addresses.clone());
@@ -116,7 +118,8 @@ pub async fn take_identity(
             tracing::info!("waiting to form a cluster: {reason}");
             told = reason;
         }
-        tokio::time::sleep(GREETING_INTERVAL).await;
+        tokio::time::sleep((began.elapsed() / 4).clamp(GREETING_INTERVAL_MIN, GREETING_INTERVAL))
+            .await;
     }
 }
 
