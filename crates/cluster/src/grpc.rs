@@ -66,6 +66,7 @@ type Handlers = Arc<HandlerMap>;
 /// A node's end of the cluster's network.
 pub struct GrpcTransport {
     local_address: String,
+    relays: HashMap<String, String>,
     admission: Arc<Admission>,
     handlers: Handlers,
     peers: RwLock<HashMap<String, Arc<PeerConnection>>>,
@@ -98,6 +99,16 @@ impl GrpcTransport {
         tls: Option<Arc<tls::NodeTls>>,
         version: ClusterVersion,
     ) -> Arc<Self> {
+        Self::with_relays(local_address, tls, version, HashMap::new())
+    }
+
+    /// To reach an address that is a key of `relays`, it dials the key's value.
+    pub fn with_relays(
+        local_address: String,
+        tls: Option<Arc<tls::NodeTls>>,
+        version: ClusterVersion,
+        relays: HashMap<String, String>,
+    ) -> Arc<Self> {
         let (handlers, peers) = Default::default();
         let identities = Arc::new(Identities::new(local_address.clone(), version.clone()));
         let call_seconds = metrics::latency_by(
@@ -112,6 +123,7 @@ impl GrpcTransport {
         );
         let transport = Self {
             local_address,
+            relays,
             admission: Admission::new(tls),
             handlers,
             peers,
@@ -182,7 +194,8 @@ impl GrpcTransport {
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
         let (window, streams) = Default::default();
-        let connector = Connector { admission: self.admission.clone(), address: address.into() };
+        let dialed = self.relays.get(address).map_or(address, String::as_str);
+        let connector = Connector { admission: self.admission.clone(), address: dialed.into() };
         let peer = PeerConnection {
             channel: endpoint.connect_with_connector_lazy(connector),
             window,
