@@ -3,7 +3,7 @@
 //! tokio-postgres has no replication mode, so this is built on its protocol crate.
 
 use crate::reader::Reader;
-use crate::{ConnInfo, Error, Feedback, Frame, Result, connect};
+use crate::{Canceller, ConnInfo, Error, Feedback, Frame, Result, connect};
 use bytes::{Buf, Bytes, BytesMut};
 use futures::future::BoxFuture;
 use postgres_protocol::message::frontend;
@@ -30,6 +30,8 @@ pub enum Mode {
     Sql,
     /// SQL and replication commands.
     Replication,
+    /// SQL with the settings of the role and the database, as an application gets them.
+    Application,
 }
 
 /// A row of a result.
@@ -58,10 +60,12 @@ pub struct Client {
     input: BytesMut,
     /// The last warning of the server. The caller may take it.
     pub warning: Option<String>,
+    /// It does not go through a [`Dialer`].
+    pub canceller: Canceller,
 }
 
 impl Client {
-    /// Tries the servers of `info` in turn. Values come in UTF-8, in styles that lose nothing.
+    /// Tries the servers of `info` in turn. Values come in UTF-8 and, except in [`Mode::Application`], in styles that lose nothing.
     ///
     /// # Errors
     /// That of the last server.
@@ -70,7 +74,7 @@ impl Client {
     }
 
     pub(crate) fn new(socket: Box<dyn Socket>) -> Self {
-        Self { socket, input: BytesMut::new(), warning: None }
+        Self { socket, input: BytesMut::new(), warning: None, canceller: Canceller::default() }
     }
 
     /// The rows of all statements in `sql`.
@@ -149,6 +153,22 @@ impl Client {
         Ok(self.socket.flush().await?)
     }
 
+    pub(crate) async fn send_while_reading(&mut self, out: &[u8]) -> Result<()> {
+        let (mut reader, mut writer) = tokio::io::split(&mut self.socket);
+        let write = async {
+            writer.write_all(out).await?;
+            writer.flush().await
+        };
+        let mut write = std::pin::pin!(write);
+        loop {
+            tokio::select! {
+                biased;
+                read = read_into(&mut self.input, &mut reader) => read?,
+                written = &mut write => return Ok(written?),
+            }
+        }
+    }
+
     pub(crate) async fn until_ready(&mut self) -> Result<Vec<TextRow>> {
         let (mut rows, mut bytes, mut failure) = (Vec::new(), 0, None);
         loop {
@@ -162,7 +182,8 @@ impl Client {
                     bytes += (row.0.len() + 1) * size_of::<String>();
                     rows.push(row);
                 }
-                Ok((b'T' | b'C' | b'I' | b'K', _)) => {}
+                Ok((b'K', key)) => self.canceller.key = Bytes::copy_from_slice(&key),
+                Ok((b'T' | b'C' | b'I', _)) => {}
                 Ok((tag, _)) => return Err(unexpected(tag)),
             }
             if bytes > RESULT_BYTES_MAX {
@@ -183,19 +204,16 @@ impl Client {
                 }
                 Some((b'N' | b'S' | b'A', _)) => {}
                 Some(message) => return Ok(message),
-                None => {
-                    if self.input.capacity() - self.input.len() < READ_BYTES / 8 {
-                        self.input.reserve(READ_BYTES);
-                    }
-                    if self.socket.read_buf(&mut self.input).await? == 0 {
-                        return Err(Error::new("08006", "the server has closed the connection"));
-                    }
-                }
+                None => self.read_more().await?,
             }
         }
     }
 
-    fn take_message(&mut self) -> Result<Option<(u8, Bytes)>> {
+    pub(crate) async fn read_more(&mut self) -> Result<()> {
+        read_into(&mut self.input, &mut self.socket).await
+    }
+
+    pub(crate) fn take_message(&mut self) -> Result<Option<(u8, Bytes)>> {
         let Some(mut header) = self.input.get(..5) else { return Ok(None) };
         let (tag, length) = (header.get_u8(), header.get_u32() as usize);
         if !(4..=MESSAGE_BYTES_MAX).contains(&length) {
@@ -224,7 +242,17 @@ impl Client {
     }
 }
 
-fn data_row(body: Bytes) -> Result<TextRow> {
+async fn read_into(input: &mut BytesMut, socket: &mut (impl AsyncRead + Unpin)) -> Result<()> {
+    if input.capacity() - input.len() < READ_BYTES / 8 {
+        input.reserve(READ_BYTES);
+    }
+    match socket.read_buf(input).await? {
+        0 => Err(Error::new("08006", "the server has closed the connection")),
+        _ => Ok(()),
+    }
+}
+
+pub(crate) fn data_row(body: Bytes) -> Result<TextRow> {
     let mut input = Reader(body);
     let values = (0..input.u16()?).map(|_| match input.u32()? {
         u32::MAX => Ok(None),

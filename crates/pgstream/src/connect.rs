@@ -42,8 +42,11 @@ impl Search<'_> {
                 }
             };
             for address in addresses {
-                let attempt =
-                    async { check_target(self.log_in(host, address).await?, target).await };
+                let attempt = async {
+                    let mut client = self.log_in(host, address).await?;
+                    client.canceller.set_server(host, address);
+                    check_target(client, target, self.mode).await
+                };
                 match self.in_time(Box::pin(attempt)).await {
                     Err(error) if error.is_transient() => failure = error,
                     outcome => return outcome,
@@ -115,16 +118,20 @@ impl Search<'_> {
 }
 
 /// `target` is a value of `target_session_attrs`.
-async fn check_target(mut client: Client, target: &str) -> Result<Client> {
+async fn check_target(mut client: Client, target: &str, mode: Mode) -> Result<Client> {
     const IS_STANDBY: &str = "SELECT pg_is_in_recovery()";
     // The login has left the server's default in place for this question.
-    const IS_READ_ONLY: &str =
-        "SELECT current_setting('transaction_read_only'); SET default_transaction_read_only = off";
+    let is_read_only = match mode {
+        Mode::Application => "SELECT current_setting('transaction_read_only')",
+        Mode::Sql | Mode::Replication => {
+            "SELECT current_setting('transaction_read_only'); SET default_transaction_read_only = off"
+        }
+    };
     let (question, answer) = match target {
         "primary" => (IS_STANDBY, "f"),
         "standby" => (IS_STANDBY, "t"),
-        "read-write" => (IS_READ_ONLY, "off"),
-        "read-only" => (IS_READ_ONLY, "on"),
+        "read-write" => (is_read_only, "off"),
+        "read-only" => (is_read_only, "on"),
         _ => return Ok(client),
     };
     if client.row(question).await?.text(0) != answer {

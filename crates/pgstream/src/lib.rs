@@ -5,13 +5,16 @@
 //! frame.rs     what the two ends exchange after START_REPLICATION
 //! pgoutput.rs  the messages within those frames
 //! conninfo.rs  connection strings                 keywords.rs  their options
-//! client.rs    a connection to a publisher
+//! client.rs    a connection to a server             answers.rs   its answers, one by one
+//! cancel.rs    cancels its statement
 //! connect.rs   tries its hosts: socket.rs, then encryption.rs, then login.rs with password_file.rs
 //! ```
 //!
 //! Invariants, as absences: nothing here knows the catalog or the keyspace, or reads the environment; no error repeats a
 //! connection string, because it may hold a password.
 
+mod answers;
+mod cancel;
 mod client;
 mod command;
 mod connect;
@@ -25,6 +28,8 @@ pub mod pgoutput;
 mod reader;
 mod socket;
 
+pub use answers::{Answer, Column, Report, TransactionStatus};
+pub use cancel::Canceller;
 pub use client::{Client, Dialer, Mode, Socket, TextRow};
 pub use command::{Command, Snapshot};
 pub use conninfo::ConnInfo;

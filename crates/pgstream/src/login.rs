@@ -14,8 +14,7 @@ use tls::Handshake;
 
 /// They override the defaults of the server, the database and the role, so that values read back as they were, no user's object
 /// captures a name, and no policy hides rows silently.
-const SETTINGS: [(&str, &str); 13] = [
-    ("client_encoding", "UTF8"),
+const SETTINGS: [(&str, &str); 12] = [
     ("DateStyle", "ISO"),
     ("IntervalStyle", "postgres"),
     ("TimeZone", "UTC"),
@@ -82,6 +81,7 @@ pub(crate) async fn log_in(
 async fn start(client: &mut Client, info: &ConnInfo, mode: Mode) -> Result<(u32, Bytes)> {
     let asks_if_read_only =
         matches!(info.get("target_session_attrs"), Some("read-write" | "read-only"));
+    let overrides = mode != Mode::Application;
     let optional = [
         ("user", info.get("user")),
         ("database", info.get("dbname")),
@@ -91,9 +91,12 @@ async fn start(client: &mut Client, info: &ConnInfo, mode: Mode) -> Result<(u32,
             info.get("application_name").or(info.get("fallback_application_name")),
         ),
         ("replication", (mode == Mode::Replication).then_some("database")),
-        ("default_transaction_read_only", (!asks_if_read_only).then_some("off")),
+        ("default_transaction_read_only", (overrides && !asks_if_read_only).then_some("off")),
     ];
-    let mut parameters = Vec::from(SETTINGS);
+    let mut parameters = vec![("client_encoding", "UTF8")];
+    if overrides {
+        parameters.extend(SETTINGS);
+    }
     parameters.extend(optional.into_iter().filter_map(|(name, value)| Some((name, value?))));
     let versions = info.protocol_versions();
     client
