@@ -178,6 +178,8 @@ pub struct Config {
     pub accept_data_loss: bool,
     /// The newest cluster version that this node accepts.
     pub binary_version: u32,
+    /// Set if the node belongs to a temporary cluster.
+    pub member: Option<crate::temporary_member::Member>,
 }
 
 impl Config {
@@ -282,6 +284,7 @@ impl Config {
             accept_data_loss: options.accept_data_loss,
             binary_version: core_domain::record::FORMAT
                 - u32::from(options.act_as_previous_release),
+            member: None,
         };
         if !options.insecure {
             config.refuse_unsafe_listeners()?;
@@ -415,7 +418,9 @@ fn cluster_id(text: &str) -> Result<ClusterId> {
         .with_context(|| format!("--ignore-cluster {text:?} is not 32 hexadecimal digits"))
 }
 
-fn address(flag: &str, text: &str) -> Result<SocketAddr> {
+/// # Errors
+/// `text` is no `HOST:PORT`, or the host has no address.
+pub fn address(flag: &str, text: &str) -> Result<SocketAddr> {
     text.to_socket_addrs()
         .with_context(|| format!("{flag} {text:?}"))?
         .min_by_key(|address| !address.is_ipv4())

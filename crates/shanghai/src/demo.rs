@@ -1,16 +1,11 @@
-//! `shanghai demo`: three nodes and a proxy on this machine, with sample data, in a temporary directory.
-//!
-//! The nodes are child processes, so that one can be killed to see the others go on.
+//! `shanghai demo`: a temporary cluster of three nodes and a proxy on fixed ports, with sample data.
 
+use crate::temporary::{self, Addresses, Cluster, Layout};
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use std::fs::File;
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
-use std::process::Stdio;
+use std::io::IsTerminal;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
-use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_postgres::{Client, NoTls};
 
 /// Chinook, by Luis Rocha, under the MIT licence: see `examples/chinook`.
@@ -26,157 +21,66 @@ pub struct Options {
     base_port: u16,
 }
 
-struct Ports {
-    sql: u16,
-    rpc: u16,
-    http: u16,
-}
-
 /// Runs until Ctrl-C.
 ///
 /// # Errors
 /// A port is taken, or a node does not start.
 pub fn run(options: &Options) -> Result<()> {
-    let base = options.base_port;
-    let ports = [0, 1, 2].map(|at| Ports {
-        sql: base + 3 + 10 * at,
-        rpc: base + 34 + 10 * at,
-        http: base + 80 + at,
+    let address = |offset| SocketAddr::from((Ipv4Addr::LOCALHOST, options.base_port + offset));
+    let nodes = [0, 1, 2].map(|at| Addresses {
+        sql: address(3 + 10 * at),
+        rpc: address(34 + 10 * at),
+        http: address(80 + at),
     });
-    let proxy_port = base + 33;
-    // Otherwise the sample data could go to another server.
-    for port in
-        ports.iter().flat_map(|ports| [ports.sql, ports.rpc, ports.http]).chain([proxy_port])
-    {
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-            .with_context(|| format!("port {port} (--base-port chooses others)"))?;
+    let proxy = address(33);
+    for address in nodes.iter().flat_map(|node| [node.sql, node.rpc, node.http]).chain([proxy]) {
+        TcpListener::bind(address)
+            .with_context(|| format!("port {} (--base-port chooses others)", address.port()))?;
     }
-    let directory = tempfile::Builder::new().prefix("shanghai-demo-").tempdir()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let [mut interrupt, mut terminate, mut hangup] = [
-            signal(SignalKind::interrupt())?,
-            signal(SignalKind::terminate())?,
-            signal(SignalKind::hangup())?,
-        ];
-        let mut nodes = Vec::new();
-        let outcome = tokio::select! {
-            failed = serve(&ports, proxy_port, directory.path(), &mut nodes) => failed,
-            _ = interrupt.recv() => Ok(()),
-            _ = terminate.recv() => Ok(()),
-            _ = hangup.recv() => Ok(()),
-        };
-        for mut node in nodes {
-            // It may have been killed already.
-            let _ = node.kill().await;
-        }
-        outcome
-    })
+    let layout =
+        Layout { nodes: nodes.into(), arguments: vec!["--log=warn,openraft=error".into()] };
+    temporary::supervise(layout, async |cluster| serve(cluster, proxy).await)
 }
 
 /// Returns only if it fails.
-async fn serve(
-    ports: &[Ports; 3],
-    proxy_port: u16,
-    directory: &Path,
-    nodes: &mut Vec<Child>,
-) -> Result<()> {
-    println!("Starting three nodes in {} ...", directory.display());
-    let join = ports.each_ref().map(|ports| address(ports.rpc)).join(",");
-    for (number, ports) in (1..).zip(ports) {
-        nodes.push(start_node(ports, &join, &directory.join(format!("node{number}")))?);
+async fn serve(cluster: &mut Cluster, proxy: SocketAddr) -> Result<()> {
+    println!("Starting three nodes in {} ...", cluster.directory().display());
+    cluster.start().await?;
+    let first_port = cluster.nodes()[0].sql_address().port();
+    if let Err(error) = load_sample(first_port).await {
+        bail!("{error:#}\n{}", cluster.logs());
     }
-    if let Err(error) = load_sample(ports).await {
-        let logs = (1..=3).filter_map(|number| {
-            std::fs::read_to_string(directory.join(format!("node{number}.log"))).ok()
-        });
-        bail!("{error:#}\n{}", logs.collect::<String>());
-    }
-    nodes.push(start_proxy(ports, proxy_port, directory)?);
-    connect(proxy_port, "shanghai").await?;
+    cluster.start_proxy(proxy)?;
+    connect(proxy.port(), "shanghai").await?;
     println!("\nConnect to any of them:");
-    for (node, ports) in nodes.iter().zip(ports) {
-        println!(
-            "    psql -h 127.0.0.1 -p {} -U shanghai    # pid {}",
-            ports.sql,
-            node.id().unwrap_or(0)
-        );
+    for node in cluster.nodes() {
+        let (port, pid) = (node.sql_address().port(), node.pid().unwrap_or(0));
+        println!("    psql -h 127.0.0.1 -p {port} -U shanghai    # pid {pid}");
     }
     println!("\nA session through the proxy survives the loss of its node:");
-    println!("    psql -h 127.0.0.1 -p {proxy_port} -U shanghai");
+    println!("    psql -h 127.0.0.1 -p {} -U shanghai", proxy.port());
     println!("\nThe database chinook has a sample music store:");
     println!(
-        "    psql -h 127.0.0.1 -p {} -U shanghai -d chinook -c 'SELECT title FROM album LIMIT 3'",
-        ports[0].sql
+        "    psql -h 127.0.0.1 -p {first_port} -U shanghai -d chinook -c 'SELECT title FROM album LIMIT 3'"
     );
+    println!("\nWithout psql:\n    shanghai sql postgresql://127.0.0.1:{first_port}/chinook");
     println!("\nEach node has a dashboard:");
-    ports.iter().for_each(|ports| println!("    http://{}/", address(ports.http)));
+    cluster.nodes().iter().for_each(|node| println!("    {}", node.dashboard()));
+    if std::io::stdin().is_terminal() {
+        println!(
+            "\nType a fault here: kill 3, pause 3, partition 3 or delay 200. heal undoes them."
+        );
+    }
     println!(
         "\nKill one of the pids, and the others go on. Ctrl-C stops all of them and deletes their data."
     );
-    std::future::pending().await
+    temporary::control::serve_person(cluster).await
 }
 
-fn address(port: u16) -> String {
-    format!("{}:{port}", Ipv4Addr::LOCALHOST)
-}
-
-/// This binary, with its standard error in `log`.
-fn subprocess(log: &Path) -> Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?);
-    // They are meant for a real node on this machine.
-    for (name, _) in
-        std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SHANGHAI_"))
-    {
-        command.env_remove(name);
-    }
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(File::create(log)?)
-        .kill_on_drop(true);
-    Ok(command)
-}
-
-fn start_proxy(nodes: &[Ports; 3], port: u16, directory: &Path) -> Result<Child> {
-    let nodes = nodes.each_ref().map(|ports| address(ports.sql)).join(",");
-    subprocess(&directory.join("proxy.log"))?
-        .args(["proxy", "--nodes", &nodes, "--sql-addr", &address(port)])
-        .env("TMPDIR", directory)
-        .spawn()
-        .context("starting the proxy")
-}
-
-fn start_node(ports: &Ports, join: &str, data_dir: &Path) -> Result<Child> {
-    subprocess(&data_dir.with_extension("log"))?
-        .args([
-            "start",
-            "--join",
-            join,
-            "--log",
-            "warn,openraft=error",
-            "--sql-addr",
-            &address(ports.sql),
-        ])
-        .args([
-            "--rpc-addr",
-            &address(ports.rpc),
-            "--http-addr",
-            &address(ports.http),
-            "--data-dir",
-        ])
-        .arg(data_dir)
-        .spawn()
-        .context("starting a node")
-}
-
-async fn load_sample(ports: &[Ports; 3]) -> Result<()> {
-    for ports in ports {
-        connect(ports.sql, "shanghai").await?;
-    }
-    connect(ports[0].sql, "shanghai").await?.batch_execute("CREATE DATABASE chinook").await?;
+async fn load_sample(port: u16) -> Result<()> {
+    connect(port, "shanghai").await?.batch_execute("CREATE DATABASE chinook").await?;
     let (_, script) = SAMPLE.split_once(ENTER_DATABASE).context("the sample script has changed")?;
-    let client = connect(ports[0].sql, "chinook").await?;
+    let client = connect(port, "chinook").await?;
     // One transaction, which an election in the young cluster may abort.
     let deadline = Instant::now() + START_TIMEOUT;
     loop {

@@ -9,7 +9,11 @@
 //! credentials.rs  secrets and certificates
 //! encryption_keys.rs  the keys of the data directory and of backups, and their rotation
 //! proxy.rs      one address for a cluster, behind which sessions outlive their nodes
+//! temporary/    a cluster for tests, with faults on demand
+//! temporary_member.rs  what sets its nodes apart
 //! demo.rs       three nodes with sample data
+//! shell/        runs SQL from arguments, files or a prompt
+//! libpq.rs      completes a connection string from the environment
 //! data_dir.rs   the directory's permissions; what follows from lost writes
 //! format.rs     the directory's format number
 //! decommission.rs  a node leaves for good
@@ -35,17 +39,21 @@ mod demo;
 mod encryption_keys;
 mod format;
 mod host;
+mod libpq;
 mod memory_gauge;
 mod migrate;
 mod operator;
 mod proxy;
 mod recover;
 mod serve;
+mod shell;
 mod shutdown;
 mod spill;
 mod status;
+mod temporary;
+mod temporary_member;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -67,7 +75,14 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Starts a node
-    Start(config::Options),
+    Start {
+        #[command(flatten)]
+        options: config::Options,
+        #[command(flatten)]
+        temporary: temporary::Flags,
+    },
+    /// Runs SQL from its arguments, from files or at a prompt
+    Sql(shell::Options),
     /// Gives applications one address, and keeps their sessions and transactions when a node fails
     Proxy(proxy::Options),
     /// Moves everything off a node, which then can be stopped for good
@@ -96,8 +111,16 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let outcome = match Cli::parse().command {
-        Command::Start(options) => start(options),
+    let given = Cli::command().get_matches();
+    let cli = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
+    let outcome = match cli.command {
+        Command::Start { temporary, .. } if temporary.temporary => {
+            temporary::run(&temporary, given.subcommand().map_or(&given, |(_, own)| own))
+        }
+        Command::Start { options, temporary } => start(options, temporary.member),
+        Command::Sql(options) => {
+            return shell::run(&options, given.subcommand().map_or(&given, |(_, own)| own));
+        }
         Command::Proxy(options) => proxy::run(&options),
         Command::Decommission(order) => operator::block_on(decommission::run(order)),
         Command::Recover(options) => operator::block_on(recover::run(options)),
@@ -130,12 +153,19 @@ fn print_completions(shell: clap_complete::Shell) -> anyhow::Result<()> {
 /// A heavy query may hold up the others for twice as long.
 const SOCKETS_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
-fn start(options: config::Options) -> anyhow::Result<()> {
+fn start(options: config::Options, member: Option<temporary_member::Member>) -> anyhow::Result<()> {
+    // Before any other thread exists.
+    let suppressed = member.is_some().then(temporary_member::Member::suppress_syncs);
     memory_gauge::install()?;
-    let config = config::Config::resolve(options)?;
+    let config = config::Config { member, ..config::Config::resolve(options)? };
     let format = config.log_format.parse().map_err(anyhow::Error::msg)?;
     let log_filter =
         admin::logging::start(&config.log_filter(), format).map_err(anyhow::Error::msg)?;
+    match suppressed {
+        Some(Ok(())) => tracing::warn!("this node is temporary: its data is not durable"),
+        Some(Err(error)) => tracing::warn!(%error, "failed to turn syncs off: commits are slower"),
+        None => {}
+    }
     broken_rules::exit_when_one_breaks();
     core_domain::limits::shrink_for_test();
     let mut workers = tokio::runtime::Builder::new_multi_thread();

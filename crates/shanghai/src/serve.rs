@@ -72,8 +72,9 @@ async fn serve(
     let stop = CancellationToken::new();
     let credentials = Credentials::load(config)?;
     credentials.reload_on_hangup()?;
-    let transport =
-        GrpcTransport::with_tls(config.advertise_addr.clone(), credentials.node.clone(), version);
+    let relays = config.member.as_ref().map(|member| member.relays.clone()).unwrap_or_default();
+    let address = config.advertise_addr.clone();
+    let transport = GrpcTransport::with_relays(address, credentials.node.clone(), version, relays);
     let rpc = {
         let (transport, stop) = (transport.clone(), stop.clone());
         tokio::spawn(async move { transport.serve(ports.rpc, stop.cancelled_owned()).await })
@@ -179,6 +180,7 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
                 ("cache_memory", (budget.memory.block_cache >> 10).to_string()),
                 ("column_memory", (budget.memory.column_cache >> 10).to_string()),
                 ("data_directory", absolute(&config.data_dir).display().to_string()),
+                ("fsync", if config.member.is_some() { "off" } else { "on" }.to_owned()),
                 ("listen_addresses", config.sql_addr.ip().to_string()),
                 ("port", config.sql_addr.port().to_string()),
             ],

@@ -42,23 +42,31 @@ pub fn run(options: &Options) -> ExitCode {
 }
 
 fn fetch(address: &str) -> Result<Health> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let body = runtime.block_on(get(address, "/health/cluster"))?;
+    serde_json::from_slice(&body).context("the answer is not that of a node's HTTP port")
+}
+
+/// The body of a node's answer, whatever its status.
+///
+/// # Errors
+/// No whole answer has come in time.
+pub async fn get(address: &str, path: &str) -> Result<Bytes> {
     let fetch = async {
         let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
         let mut outcome = Err(anyhow::anyhow!("the name has no address"));
         // By number: on loopback, a node refuses other names than localhost.
         for address in tokio::net::lookup_host(address).await? {
-            let url = format!("http://{}/health/cluster", admin::http::local_address(address));
+            let url = format!("http://{}{path}", admin::http::local_address(address));
             outcome = client.get(url.parse()?).await.map_err(anyhow::Error::from);
             if outcome.is_ok() {
                 break;
             }
         }
         let body = Limited::new(outcome?.into_body(), ANSWER_BYTES_MAX).collect().await;
-        let body = body.map_err(anyhow::Error::from_boxed)?.to_bytes();
-        serde_json::from_slice(&body).context("the answer is not that of a node's HTTP port")
+        anyhow::Ok(body.map_err(anyhow::Error::from_boxed)?.to_bytes())
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async { tokio::time::timeout(ANSWER_TIMEOUT, fetch).await })?
+    tokio::time::timeout(ANSWER_TIMEOUT, fetch).await?
 }
 
 fn render(health: &Health) -> String {
