@@ -21,6 +21,7 @@ import everyday
 import expiry
 import failover
 import feeds
+import fixture
 import large
 import limits
 import memory
@@ -125,6 +126,7 @@ ONLY_IF_NAMED: dict[str, Part] = {
     # A split by load would count as an election.
     "overload": on_new_servers(overload.run, nodes=3, flags=("--set", "range_requests_max=0")),
     "limits": limits.run,
+    "fixture": fixture.run,
     "schema": schema.run,
     "feeds": feeds.run,
     "vectors": on_new_servers(WORKLOADS["vectors"]),
