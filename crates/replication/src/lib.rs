@@ -38,6 +38,7 @@ mod log;
 mod machine;
 mod network;
 mod observer;
+mod raft_runtime;
 mod raft_types;
 mod records;
 mod replica;

@@ -13,6 +13,7 @@ openraft::declare_raft_types!(
         R = Applied,
         NodeId = ReplicaId,
         Node = Place,
+        AsyncRuntime = crate::raft_runtime::RaftRuntime,
 );
 
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;

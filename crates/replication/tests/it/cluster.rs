@@ -402,3 +402,20 @@ async fn a_leader_regains_its_lease_after_a_cancelled_split() {
     eventually("the lease", || leader.leadership() == before).await;
     assert!(cluster.stores[&id].group(RangeId(2)).is_some(), "the split comes first");
 }
+
+#[apply(simulated!)]
+async fn a_leader_stays_although_round_trips_outlast_its_heartbeat_interval() {
+    let cluster = Cluster::start(&[1, 2, 3], &[1, 2, 3], Tuning::default()).await;
+    cluster.put(RANGE, "near", "v").await;
+    let (_, leader) = cluster.leader(RANGE).await;
+    let term = leader.leadership().term();
+    for node in 1..=3 {
+        cluster.net.slow_down(&address(node), Duration::from_millis(400));
+    }
+    for _ in 0..10 {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        leader.confirm_leadership().await.unwrap();
+    }
+    put(&leader, "far", "v").await.unwrap();
+    assert_eq!(leader.leadership().term(), term);
+}
