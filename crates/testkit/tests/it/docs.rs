@@ -152,6 +152,12 @@ fn links_and_anchors_exist() {
 }
 
 #[test]
+fn no_page_has_a_marker_of_a_merge_conflict() {
+    let marked = pages().into_iter().filter(|page| page.prose.contains("<<<<<<< "));
+    assert_none(&Vec::from_iter(marked.map(|page| page.path.display().to_string())));
+}
+
+#[test]
 fn an_index_links_to_every_page() {
     let pages = pages();
     let indexes = pages.iter().filter(|page| {
