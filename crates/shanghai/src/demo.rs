@@ -68,7 +68,7 @@ async fn serve(cluster: &mut Cluster, proxy: SocketAddr) -> Result<()> {
     cluster.nodes().iter().for_each(|node| println!("    {}", node.dashboard()));
     if std::io::stdin().is_terminal() {
         println!(
-            "\nType a fault here: kill 3, pause 3, partition 3 or delay 200. heal undoes them."
+            "\nType a fault here: kill 3, pause 3, partition 3 or delay 50. heal undoes them."
         );
     }
     println!(
