@@ -378,9 +378,11 @@ impl Cursor {
 
     /// Whether it scans a secondary index, and fetches the rows of its entries.
     pub(crate) fn fetches_rows(&self) -> bool {
-        self.index.is_some()
-            && !self.covering
-            && matches!(self.source, Source::Spans(_) | Source::Shards(_))
+        self.scans_index() && !self.covering
+    }
+
+    pub(crate) fn scans_index(&self) -> bool {
+        self.index.is_some() && matches!(self.source, Source::Spans(_) | Source::Shards(_))
     }
 
     /// Removes the spans that are left to read, if that is how it reads.

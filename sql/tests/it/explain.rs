@@ -49,6 +49,9 @@ async fn an_offset_over_an_index_fetches_only_the_rows_behind_it() {
     .await;
     let got = plan(&mut c, COUNTS, "select s from t order by v limit 2 offset 15").await;
     assert!(got.ends_with("Store: keys=19 requests=2"), "{got}");
+    // The scan itself leaves out the entries before the offset, so none of them is decoded.
+    let got = plan(&mut c, COUNTS, "select v from t order by v limit 2 offset 15").await;
+    assert!(got.contains("Index Only Scan") && !got.contains("rows=17"), "{got}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

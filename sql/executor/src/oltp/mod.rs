@@ -67,7 +67,7 @@ pub async fn execute(plan: &OltpPlan, ctx: &Arc<ExecContext>) -> SqlResult<RowSt
         let rows = window.cut(rows);
         return Ok(RowStream::ready(project_all(&plan.project, &rows, Row::as_slice, ctx).await?));
     }
-    if plan.filter.is_none() && plan.lock.is_none() && cursor.fetches_rows() {
+    if plan.filter.is_none() && plan.lock.is_none() && cursor.scans_index() {
         cursor.skip(usize::try_from(std::mem::take(&mut window.skip)).unwrap_or(usize::MAX));
     }
     // The first page is read at once: most results end there.

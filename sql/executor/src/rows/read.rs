@@ -297,7 +297,7 @@ impl Operator for Reader {
             return Ok(false);
         }
         self.seek(context, [&[][..]].into_iter())?;
-        let cursor = self.cursor.as_mut().filter(|cursor| cursor.fetches_rows());
+        let cursor = self.cursor.as_mut().filter(|cursor| cursor.scans_index());
         Ok(cursor.map(|cursor| cursor.skip(rows)).is_some())
     }
 
