@@ -73,3 +73,12 @@ impl AsyncRuntime for RaftRuntime {
         self.0.block_on(future)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn one_lost_answer_causes_no_election() {
+        let tuning = crate::Tuning::default();
+        assert!(tuning.heartbeat_interval * super::TIMEOUT_FACTOR < tuning.election_timeout_min);
+    }
+}
