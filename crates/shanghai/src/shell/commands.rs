@@ -69,8 +69,7 @@ impl Commands {
             self.restriction = None;
             return Ok(Next::Continue(Outcome::Done));
         }
-        let mut query =
-            |sql: &str| session.run(sql, None, &mut Input::standard()).map(Next::Continue);
+        let mut query = |sql: &str| session.run(sql, None, &mut Input::data()).map(Next::Continue);
         match (name, argument) {
             (r"\q" | r"\quit", _) => return Ok(Next::Quit),
             (r"\?", _) => writeln!(io::stdout(), "{HELP}")?,

@@ -1,5 +1,6 @@
 //! Lines from a script, or from a terminal with editing and history.
 
+use super::interrupt;
 use anyhow::{Result, ensure};
 use rustyline::error::ReadlineError;
 use rustyline::{Config, DefaultEditor};
@@ -24,19 +25,24 @@ pub(super) enum Line {
 
 pub(super) enum Input {
     /// Standard input has no `file`.
-    Script { name: String, file: Option<BufReader<File>>, lines_read: u64 },
+    Script { name: String, file: Option<BufReader<File>>, lines_read: u64, has_sql: bool },
     /// A paste, or an entry of the history, may have several lines.
     Terminal { editor: Box<DefaultEditor>, history: Option<PathBuf>, unread: VecDeque<String> },
 }
 
 impl Input {
     pub fn standard() -> Self {
-        Self::Script { name: "<stdin>".to_owned(), file: None, lines_read: 0 }
+        Self::Script { name: "<stdin>".to_owned(), file: None, lines_read: 0, has_sql: true }
+    }
+
+    /// Standard input, as the data of a COPY that was given elsewhere.
+    pub fn data() -> Self {
+        Self::Script { name: "<stdin>".to_owned(), file: None, lines_read: 0, has_sql: false }
     }
 
     pub fn file(path: &Path) -> io::Result<Self> {
         let file = Some(BufReader::new(File::open(path)?));
-        Ok(Self::Script { name: path.display().to_string(), file, lines_read: 0 })
+        Ok(Self::Script { name: path.display().to_string(), file, lines_read: 0, has_sql: true })
     }
 
     pub fn terminal() -> Result<Self> {
@@ -56,6 +62,10 @@ impl Input {
         matches!(self, Self::Terminal { .. })
     }
 
+    pub fn has_sql(&self) -> bool {
+        !matches!(self, Self::Script { has_sql: false, .. })
+    }
+
     /// The prefix of a message about the line that was read last.
     pub fn place(&self) -> Option<String> {
         match self {
@@ -66,12 +76,15 @@ impl Input {
 
     pub fn next_line(&mut self, prompt: &str) -> Result<Line> {
         match self {
-            Self::Script { name, file, lines_read } => {
+            Self::Script { name, file, lines_read, .. } => {
                 let (mut line, limit) = (Vec::new(), LINE_BYTES_MAX as u64);
                 match file {
                     Some(file) => file.take(limit).read_until(b'\n', &mut line),
                     None => io::stdin().lock().take(limit).read_until(b'\n', &mut line),
                 }?;
+                if interrupt::is_pending() {
+                    return Ok(Line::Interrupted);
+                }
                 if line.is_empty() {
                     return Ok(Line::End);
                 }
@@ -84,6 +97,7 @@ impl Input {
             }
             Self::Terminal { editor, unread, .. } => {
                 if unread.is_empty() {
+                    interrupt::clear();
                     match editor.readline(prompt) {
                         Ok(text) => unread.extend(text.split('\n').map(|line| format!("{line}\n"))),
                         Err(ReadlineError::Interrupted) => return Ok(Line::Interrupted),
@@ -96,11 +110,10 @@ impl Input {
         }
     }
 
-    /// Drops the rest of a paste.
-    pub fn discard_unread(&mut self) {
-        if let Self::Terminal { unread, .. } = self {
-            unread.clear();
-        }
+    /// Drops the rest of a paste, and returns whether there was any.
+    pub fn discard_unread(&mut self) -> bool {
+        let Self::Terminal { unread, .. } = self else { return false };
+        std::mem::take(unread).iter().any(|line| !line.trim().is_empty())
     }
 
     /// Adds to a terminal's history, unless the text may hold a secret.

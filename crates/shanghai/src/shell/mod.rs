@@ -4,12 +4,14 @@
 //! input.rs    lines from a script or a terminal     splitter.rs   lines into statements
 //! session.rs  the connection, and one statement     commands.rs   lines that begin with a backslash
 //! results.rs  rows as a table, records or CSV       reports.rs    errors and notices
+//! interrupt.rs  Ctrl-C
 //! ```
 //!
-//! A script stops at its first error. Not here: psql's variables, `\copy` and its pager.
+//! A script or a paste stops at its first error. Not here: psql's variables, `\copy` and its pager.
 
 mod commands;
 mod input;
+mod interrupt;
 mod reports;
 mod results;
 mod session;
@@ -31,7 +33,7 @@ const DEPTH_MAX: usize = 32;
 
 #[derive(Args)]
 pub struct Options {
-    /// A connection string as in libpq; the PG* variables complete it [default: postgresql://shanghai@127.0.0.1:5433/shanghai]
+    /// A database, or a connection string as in libpq; the PG* variables complete it [default: postgresql://shanghai@127.0.0.1:5433/shanghai]
     url: Option<String>,
     /// Run these statements, and show no prompt. May be repeated, and mixed with --file
     #[arg(long, short, value_name = "SQL", allow_hyphen_values = true)]
@@ -57,16 +59,17 @@ pub fn run(options: &Options, given: &ArgMatches) -> ExitCode {
     let style = results::Style { format: options.format, is_bare: options.tuples_only };
     let is_interactive =
         options.command.is_empty() && options.file.is_empty() && io::stdin().is_terminal();
-    let session = match Session::open(options.url.as_deref().unwrap_or(""), style, is_interactive) {
+    let session = match Session::open(options.url.as_deref().unwrap_or(""), style) {
         Ok(session) => session,
         Err(error) => return fail(&error, 2),
     };
     let mut shell = Shell { session, commands: Commands::default(), depth: 0 };
-    let outcome = match is_interactive {
-        true => Input::terminal().and_then(|input| shell.run_input(input)),
+    let outcome = interrupt::listen(is_interactive).and_then(|()| match is_interactive {
+        true => shell.run_input(Input::terminal()?),
         false => shell.run_sources(sources(options, given)),
-    };
+    });
     match outcome {
+        _ if interrupt::is_pending() => ExitCode::from(interrupt::EXIT_STATUS),
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Disconnected) => ExitCode::from(2),
         Ok(Outcome::Failed) => ExitCode::from(3),
@@ -113,7 +116,7 @@ impl Shell {
                     self.run_command(text, None)?.unwrap_or(Outcome::Done)
                 }
                 // As one query, and so as one transaction.
-                Source::Text(text) => self.session.run(text, None, &mut Input::standard())?,
+                Source::Text(text) => self.session.run(text, None, &mut Input::data())?,
             };
             if outcome != Outcome::Done {
                 return Ok(outcome);
@@ -141,6 +144,7 @@ impl Shell {
                 Line::Text(bytes) => String::from_utf8(bytes).with_context(|| {
                     format!("{}the text is not UTF-8", input.place().unwrap_or_default())
                 })?,
+                Line::Interrupted if !input.is_terminal() => return Ok(Outcome::Failed),
                 Line::Interrupted => {
                     splitter = Splitter::default();
                     continue;
@@ -148,11 +152,11 @@ impl Shell {
                 Line::End => break,
             };
             let is_quit = input.is_terminal() && ["quit", "exit"].contains(&line.trim());
-            let pieces = match is_quit && splitter.open_part().is_none() {
+            let mut pieces = match is_quit && splitter.open_part().is_none() {
                 true => break,
-                false => splitter.push_line(&line),
+                false => splitter.push_line(&line).into_iter(),
             };
-            for piece in pieces {
+            while let Some(piece) = pieces.next() {
                 let (text, place) = (piece.text(), input.place());
                 input.remember(text);
                 let outcome = match piece {
@@ -167,16 +171,16 @@ impl Shell {
                     }
                 };
                 match outcome {
-                    Outcome::Done => {}
+                    Outcome::Done => continue,
                     _ if !input.is_terminal() => return Ok(outcome),
                     Outcome::Failed => {}
-                    Outcome::Disconnected => {
-                        self.session.reconnect();
-                        // The rest of the line was meant for the lost session.
-                        splitter = Splitter::default();
-                        break;
-                    }
+                    Outcome::Disconnected => self.session.reconnect(),
                 }
+                let unfinished = std::mem::take(&mut splitter).finish();
+                if input.discard_unread() || unfinished.is_some() || pieces.len() > 0 {
+                    reports::tell("The rest of the input was not run.");
+                }
+                break;
             }
         }
         match splitter.finish().filter(|_| !input.is_terminal()) {

@@ -1,20 +1,16 @@
 //! The connection of the shell. It runs one query at a time, and prints the answers.
 
 use super::input::{Input, Line, ask_password};
+use super::interrupt;
 use super::reports::{tell, tell_report};
 use super::results::{Format, Printer, Style, printable};
 use anyhow::{Context, Result};
-use pgstream::{Answer, Canceller, Client, ConnInfo, Mode, TransactionStatus};
+use pgstream::{Answer, Client, ConnInfo, Mode, TransactionStatus};
 use std::io::{self, BufWriter, Write};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{SignalKind, signal};
 
 const COPY_CHUNK_BYTES: usize = 64 << 10;
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
-/// As a shell reports an end by SIGINT.
-const INTERRUPTED_STATUS: i32 = 130;
 const BINARY_COPY_SIGNATURE: &[u8] = b"PGCOPY\n";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -25,9 +21,6 @@ pub(super) enum Outcome {
     Disconnected,
 }
 
-/// Set while a query runs.
-type Running = Arc<Mutex<Option<Canceller>>>;
-
 pub(super) struct Session {
     pub style: Style,
     pub shows_timing: bool,
@@ -36,7 +29,6 @@ pub(super) struct Session {
     /// `None` once the connection is lost.
     client: Option<Client>,
     status: TransactionStatus,
-    running: Running,
 }
 
 /// What has come of the running query.
@@ -51,14 +43,17 @@ struct Progress<'a> {
 }
 
 impl Session {
-    pub fn open(url: &str, style: Style, is_interactive: bool) -> Result<Self> {
+    pub fn open(url: &str, style: Style) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let mut info = with_own_defaults(crate::libpq::with_defaults(url, |_| true)?);
+        let is_database = !url.contains('=') && !url.contains("://");
+        let given = match is_database {
+            true => &ConnInfo::default().with("dbname", url).to_secret_string(),
+            false => url,
+        };
+        let mut info = with_own_defaults(crate::libpq::with_defaults(given, |_| true)?);
         let client = Some(connect(&runtime, &mut info)?);
-        let running = Running::default();
-        cancel_on_interrupt(running.clone(), is_interactive)?;
         let status = TransactionStatus::Idle;
-        Ok(Self { style, shows_timing: false, runtime, info, client, status, running })
+        Ok(Self { style, shows_timing: false, runtime, info, client, status })
     }
 
     /// After an error the old connection stays.
@@ -99,7 +94,6 @@ impl Session {
     pub fn run(&mut self, sql: &str, place: Option<&str>, input: &mut Input) -> Result<Outcome> {
         let Some(mut client) = self.client.take() else {
             tell("There is no connection, so the statement was not sent.");
-            input.discard_unread();
             return Ok(Outcome::Disconnected);
         };
         anyhow::ensure!(!sql.contains('\0'), "{}SQL has a zero byte", place.unwrap_or_default());
@@ -113,14 +107,18 @@ impl Session {
             outcome: Outcome::Done,
         };
         let began = Instant::now();
-        set_running(&self.running, Some(client.canceller.clone()));
-        let status = self.runtime.block_on(progress.exchange(&mut client, input));
-        set_running(&self.running, None);
+        interrupt::set_running(Some(client.canceller.clone()));
+        let status = if interrupt::is_pending() {
+            progress.outcome = Outcome::Failed;
+            Ok(self.status)
+        } else {
+            self.runtime.block_on(progress.exchange(&mut client, input))
+        };
+        interrupt::set_running(None);
         match status {
             Ok(status) => (self.client, self.status) = (Some(client), status),
             Err(error) if error.is::<pgstream::Error>() => {
                 tell(&format!("{}{error}", place.unwrap_or_default()));
-                input.discard_unread();
                 self.status = TransactionStatus::Idle;
                 progress.outcome = Outcome::Disconnected;
             }
@@ -204,7 +202,7 @@ impl Progress<'_> {
         Ok(())
     }
 
-    /// Sends the lines up to `\.` or the end. Returns the status if the server has ended the query meanwhile.
+    /// Sends the lines up to the end or, if SQL follows them, to `\.`. Returns the status if the server has ended the query meanwhile.
     async fn copy_in(
         &mut self,
         client: &mut Client,
@@ -224,7 +222,8 @@ impl Progress<'_> {
                 Line::End => break,
             };
             let is_binary = *is_binary.get_or_insert(line == BINARY_COPY_SIGNATURE);
-            if !is_binary && matches!(&line[..], b"\\." | b"\\.\n" | b"\\.\r\n") {
+            if !is_binary && input.has_sql() && matches!(&line[..], b"\\." | b"\\.\n" | b"\\.\r\n")
+            {
                 break;
             }
             chunk.extend(line);
@@ -273,32 +272,4 @@ fn connect(runtime: &Runtime, info: &mut ConnInfo) -> Result<Client> {
     let part = |name| info.get(name).unwrap_or_default();
     let host = info.get("host").unwrap_or(part("hostaddr"));
     outcome.with_context(|| format!("cannot connect to {host}, port {}", part("port")))
-}
-
-fn set_running(running: &Running, canceller: Option<Canceller>) {
-    *running.lock().unwrap_or_else(PoisonError::into_inner) = canceller;
-}
-
-/// Ctrl-C cancels the running query. It also ends a script, and a prompt whose server does not answer.
-fn cancel_on_interrupt(running: Running, is_interactive: bool) -> Result<()> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let mut interrupts = runtime.block_on(async { signal(SignalKind::interrupt()) })?;
-    std::thread::spawn(move || {
-        while runtime.block_on(interrupts.recv()).is_some() {
-            // While it is held the next query cannot begin, so the request cannot hit that one.
-            let running = running.lock().unwrap_or_else(PoisonError::into_inner);
-            let is_answered = running.as_ref().is_none_or(|canceller| {
-                let cancel =
-                    async { tokio::time::timeout(CANCEL_TIMEOUT, canceller.cancel()).await };
-                runtime.block_on(cancel).is_ok()
-            });
-            if !is_answered {
-                tell("The server has not answered the cancel request.");
-            }
-            if !is_interactive || !is_answered {
-                std::process::exit(INTERRUPTED_STATUS);
-            }
-        }
-    });
-    Ok(())
 }

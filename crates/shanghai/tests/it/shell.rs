@@ -79,6 +79,9 @@ fn a_script_stops_at_its_first_error_and_the_exit_status_says_so() {
     );
     assert_eq!((status, output.as_str()), (0, "1,\"\",\"a\"\"b\"\n,\"\",\"a\"\"b\"\n"));
 
+    let load = ["-c", "CREATE TABLE u (s text)", "-c", "COPY u FROM STDIN (FORMAT csv)"];
+    assert_eq!(run(shell(&server).args(load), b"a\n\\.\nb\n").1, "CREATE TABLE\nCOPY 3\n");
+
     assert_eq!(run(shell(&server).args(["-c", r"\copy t from x"]), b"").0, 3);
     assert_eq!(run(&mut shell(&server), b"\\restrict key\n\\i /dev/null\n").0, 3);
     assert_eq!(run(shell(&server).args(["-f", "missing.sql"]), b"").0, 1);
@@ -132,6 +135,24 @@ fn an_interrupt_cancels_the_statement_and_ends_a_script() {
 }
 
 #[test]
+fn the_end_of_input_after_an_interrupt_commits_no_copy() {
+    let node = node();
+    let server = node.server();
+    psql(&server, "CREATE TABLE t (n int)");
+    let mut command = shell(&server);
+    let mut process =
+        command.args(["-c", "COPY t FROM STDIN"]).stdin(Stdio::piped()).spawn().unwrap();
+    writeln!(process.stdin.as_ref().unwrap(), "1").unwrap();
+    let copies = "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'COPY%'";
+    until("the COPY runs", &server, copies, |count| count == "1");
+    send_signal(process.id(), libc::SIGINT);
+    // It closes standard input first.
+    assert_eq!(process.wait().unwrap().code(), Some(130));
+    until("the COPY has ended", &server, copies, |count| count == "0");
+    assert_eq!(psql(&server, "TABLE t").trim(), "");
+}
+
+#[test]
 fn the_prompt_asks_for_a_password_and_outlives_errors_cancels_and_its_session() {
     let home = tempfile::tempdir().unwrap();
     let password = home.path().join("password");
@@ -172,20 +193,20 @@ fn the_prompt_asks_for_a_password_and_outlives_errors_cancels_and_its_session() 
     type_until("BEGIN; SELECT (\r", &["shanghai(*> "]);
     type_until("1 / 0);\r", &["division by zero", "shanghai=!> "]);
     type_until("ROLLBACK; CREATE USER u PASSWORD 'hidden';\r", &["CREATE ROLE", "shanghai=> "]);
-    type_until("SELECT pg_sleep(300);\r", &[]);
+    type_until("SELECT pg_sleep(300); DROP USER u;\r", &[]);
     let sleeps = || {
         let mut other = shell(&node.server());
         output_of(other.env("PGPASSWORD", "open sesame").args(["-tc", SLEEPERS])).unwrap() == "1"
     };
     overtime::blocking_until(sleeps);
-    type_until("\x03", &["canceling statement", "shanghai=> "]);
+    type_until("\x03", &["canceling statement", "was not run", "shanghai=> "]);
     let end = "SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(300);\r";
     type_until(end, &["Connected again", "shanghai=> "]);
-    type_until("SELECT 6 * 7;\r", &[" 42", "shanghai=> "]);
+    type_until("SELECT 6 * 7 FROM pg_user WHERE usename = 'u';\r", &[" 42", "shanghai=> "]);
     type_until("\x1b[A\r", &[" 42", "shanghai=> "]);
     type_until("\\q\r", &[]);
     assert!(process.wait().unwrap().success());
     assert!(!String::from_utf8_lossy(&seen).contains("sesame"));
     let history = std::fs::read_to_string(home.path().join(".shanghai_history")).unwrap();
-    assert!(history.contains("SELECT 6 * 7;") && !history.contains("hidden"), "{history}");
+    assert!(history.contains("SELECT 6 * 7") && !history.contains("hidden"), "{history}");
 }
