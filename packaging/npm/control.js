@@ -45,9 +45,9 @@ export class Control {
     for (const handle of [child, child.stdin, child.stdout, child.stderr]) process.unref(handle);
   }
 
-  /** Whether `close` was called, or a request found that the process has ended. */
+  /** Whether `close` was called, or the process has ended. */
   get isClosed() {
-    return this.#end !== undefined;
+    return this.#end !== undefined || this.#process.exitCode !== null || this.#process.signalCode !== null;
   }
 
   /** The first line, which describes the cluster. */

@@ -111,7 +111,11 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let given = Cli::command().get_matches();
+    let mut command = Cli::command();
+    if std::env::args_os().any(|argument| argument == "--temporary") {
+        command = command.mut_subcommand("start", |start| start.mut_args(|flag| flag.env(None)));
+    }
+    let given = command.get_matches();
     let cli = Cli::from_arg_matches(&given).unwrap_or_else(|error| error.exit());
     let outcome = match cli.command {
         Command::Start { temporary, .. } if temporary.temporary => {

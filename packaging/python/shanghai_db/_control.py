@@ -51,7 +51,7 @@ class Control:
 
     @property
     def is_closed(self) -> bool:
-        return self._end is not None
+        return self._end is not None or self._process.poll() is not None
 
     def request(self, request: Mapping[str, object]) -> dict[str, Any]:
         answer = self._exchange(json.dumps(request).encode() + b"\n")

@@ -1,11 +1,13 @@
 //! Creates and drops a database for each test, so that a test library needs no driver.
 
 use super::cluster::{Cluster, TIMEOUT};
-use anyhow::{Result, anyhow};
+use anyhow::{Result, anyhow, bail};
 use pgstream::{Client, ConnInfo, Mode, identifier};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// Terminated sessions have ended by then.
+const IN_USE_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub(super) struct Databases {
@@ -45,12 +47,20 @@ impl Databases {
         mut statement: impl FnMut() -> String,
     ) -> Result<()> {
         const DUPLICATE_DATABASE: &str = "42P04";
-        let mut last_failure = "no answer".to_owned();
+        const OBJECT_IN_USE: &str = "55006";
+        let (mut last_failure, began) = ("no answer".to_owned(), Instant::now());
         let attempts = async {
             loop {
                 match self.attempt(cluster, &statement()).await? {
                     Ok(()) => return Ok(()),
                     Err(error) if error.sqlstate == DUPLICATE_DATABASE => {}
+                    Err(error)
+                        if error.sqlstate == OBJECT_IN_USE && began.elapsed() > IN_USE_TIMEOUT =>
+                    {
+                        bail!(
+                            "{error}: it may have a prepared transaction, a replication slot or a subscription"
+                        );
+                    }
                     Err(error) if error.is_transient() => {
                         last_failure = error.message;
                         tokio::time::sleep(RETRY_INTERVAL).await;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::thread::JoinHandle;
 
 const PREFIX: &str = "shanghai-temporary-";
-/// Random letters and digits after the prefix. Other names are not of our making.
-const SUFFIX_LENGTH: usize = 12;
+/// Written once the lock is held. A directory without it is never swept.
+const MARKER: &str = "delete-when-unlocked";
 
 /// Deleted when it is dropped.
 pub(super) struct Directory {
@@ -21,22 +21,14 @@ impl Directory {
     /// Also removes, in the background, the directories that this user's killed runs have left in `parent`.
     pub fn create(parent: &Path) -> Result<Self> {
         let mut builder = tempfile::Builder::new();
-        builder.prefix(PREFIX).rand_bytes(SUFFIX_LENGTH);
-        builder.permissions(fs::Permissions::from_mode(0o700));
-        loop {
-            let path = builder.tempdir_in(parent).context("a temporary directory")?.keep();
-            // Until it is locked, another run's sweep may remove it.
-            let lock = match open(&path) {
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
-                opened => opened?,
-            };
-            lock.lock().with_context(|| format!("locking {}", path.display()))?;
-            if path.exists() {
-                let (parent, owner) = (parent.to_owned(), lock.metadata()?.uid());
-                let sweep = std::thread::spawn(move || sweep(&parent, owner));
-                return Ok(Self { path, _lock: lock, sweep: Some(sweep) });
-            }
-        }
+        builder.prefix(PREFIX).permissions(fs::Permissions::from_mode(0o700));
+        let directory = builder.tempdir_in(parent).context("a temporary directory")?;
+        let lock = open(directory.path())?;
+        lock.lock().with_context(|| format!("locking {}", directory.path().display()))?;
+        File::create(directory.path().join(MARKER))?;
+        let (parent, owner) = (parent.to_owned(), lock.metadata()?.uid());
+        let sweep = std::thread::spawn(move || sweep(&parent, owner));
+        Ok(Self { path: directory.keep(), _lock: lock, sweep: Some(sweep) })
     }
 
     pub fn path(&self) -> &Path {
@@ -58,10 +50,8 @@ fn open(directory: &Path) -> std::io::Result<File> {
 
 fn sweep(parent: &Path, owner: u32) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let suffix = name.as_encoded_bytes().strip_prefix(PREFIX.as_bytes()).unwrap_or_default();
-        if suffix.len() == SUFFIX_LENGTH
-            && suffix.iter().all(u8::is_ascii_alphanumeric)
+        if entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())
+            && entry.path().join(MARKER).exists()
             && let Ok(lock) = open(&entry.path())
             && lock.metadata().is_ok_and(|metadata| metadata.uid() == owner)
             && lock.try_lock().is_ok()
@@ -79,11 +69,12 @@ mod tests {
     fn a_run_removes_only_the_directories_of_killed_runs() {
         let parent = tempfile::tempdir().unwrap();
         let running = Directory::create(parent.path()).unwrap();
-        let [killed, link, notes] = ["abcdefghijkl", "ABCDEFGHIJKL", "notes"]
+        let [killed, link, notes] = ["killed", "link", "notes"]
             .map(|suffix| parent.path().join(format!("{PREFIX}{suffix}")));
         fs::create_dir_all(killed.join("node1")).unwrap();
+        File::create(killed.join(MARKER)).unwrap();
         fs::create_dir(&notes).unwrap();
-        std::os::unix::fs::symlink(&notes, &link).unwrap();
+        std::os::unix::fs::symlink(running.path(), &link).unwrap();
 
         drop(Directory::create(parent.path()).unwrap());
 

@@ -24,7 +24,7 @@ mod relay;
 pub use cluster::{Addresses, Cluster, Layout};
 pub use flags::Flags;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::ArgMatches;
 use std::io::{self, Write as _};
 use std::os::unix::process::parent_id;
@@ -40,6 +40,10 @@ const PARENT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A flag does not apply; a node does not start; all nodes have ended by themselves.
 pub fn run(flags: &Flags, given: &ArgMatches) -> Result<()> {
     let (layout, parent) = (flags.layout(given)?, parent_id());
+    ensure!(
+        !process::is_orphan(),
+        "its parent process has ended already, and a temporary cluster ends with its parent"
+    );
     supervise(layout, async |cluster| {
         tokio::select! {
             outcome = serve(cluster, flags.control) => outcome,

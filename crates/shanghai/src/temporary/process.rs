@@ -56,6 +56,14 @@ pub(super) fn own_binary(log: &Path, directory: &Path) -> Result<Command> {
     Ok(command)
 }
 
+/// Whether this process was adopted before it could note its parent. A child stays in its parent's session, unless it leads a new one.
+#[allow(unsafe_code)]
+pub(super) fn is_orphan() -> bool {
+    // SAFETY: getsid(2) takes no pointer. Zero stands for this process, and for a parent outside its container.
+    let [own, parents] = [0, parent_id()].map(|pid| unsafe { libc::getsid(pid.cast_signed()) });
+    parents >= 0 && parents != own && own != std::process::id().cast_signed()
+}
+
 /// Does nothing if the process has been waited for.
 #[allow(unsafe_code)]
 pub(super) fn send_signal(child: &Child, signal: libc::c_int) {

@@ -95,6 +95,7 @@ fn a_temporary_node_ignores_the_environment_and_says_that_it_is_not_durable() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = temporary(directory.path());
     command.env("SHANGHAI_DATA_DIR", "real").env("SHANGHAI_JOIN", "127.0.0.1:1");
+    command.env("SHANGHAI_EXPECT_NODES", "many");
     command.args(["-c", "max_connections=17"]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     let server = first_server(&mut process);
