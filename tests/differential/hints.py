@@ -156,7 +156,11 @@ class Hinter:
         self.counts["outlines"] += 1
         # Hints send the parts of a statement that had taken a short path to the optimizer too.
         has_grown = not statement.hints and set(plan.outline) < set(again.outline)
-        if (again.id == plan.id or has_grown) and not again.unused:
+        # An outline has no estimates. A join whose size Rows has hidden goes to DataFusion, whatever hints say.
+        is_larger = any(hint.startswith("Rows(") for hint in statement.hints) and plan.outline == [
+            hint for hint in again.outline if hint in plan.outline or not hint.startswith("VectorizeJoin(")
+        ]
+        if (again.id == plan.id or has_grown or is_larger) and not again.unused:
             return None
         detail = [f"wanted: {' '.join(plan.outline)}", f"got:    {' '.join(again.outline)}", *again.unused]
         return outlined, Difference("outline", "\n".join(detail))
