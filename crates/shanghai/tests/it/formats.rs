@@ -138,6 +138,10 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
             until("the stored job has ended", &guarded, resumed, |rows| rows == "bigint|101");
             psql(&guarded, "UNDROP TABLE dropped");
             assert_eq!(psql(&guarded, "TABLE dropped").trim(), "7");
+            let plan = psql(&guarded, "EXPLAIN SELECT max(at) FROM spread WHERE id = 9");
+            assert!(plan.contains("Seq Scan") && plan.contains("Pin: used"), "{plan}");
+            let blocked = ask(&guarded, "SELECT min(at) FROM spread").0.unwrap_err();
+            assert!(blocked.contains("too heavy"), "{blocked}");
         }
 
         let shop = node.server().with_database("shop");
@@ -159,7 +163,8 @@ fn stored_directories_open_whole_and_survive_ddl_and_restarts() {
         assert_eq!(run("SELECT nextval('tickets')"), "7000");
         assert_eq!(run("SELECT max(total) FROM sales.totals"), "8985");
         let settings = "SELECT setconfig FROM pg_db_role_setting
-                        WHERE setdatabase NOT IN (SELECT oid FROM pg_database WHERE datname IN ('placed', 'guarded'))";
+                        WHERE setdatabase NOT IN (SELECT oid FROM pg_database WHERE datname IN ('placed', 'guarded'))
+                          AND setrole NOT IN (SELECT oid FROM pg_roles WHERE rolname = 'team')";
         assert_eq!(run(settings), "{consistency=causal}");
         // The rewritten descriptor of orders still cascades.
         run("DELETE FROM sales.customers WHERE id = 8");
