@@ -8,7 +8,7 @@ use openraft_rt_tokio::TokioRuntime;
 use std::time::Duration;
 
 /// No other heartbeat leaves meanwhile, so this many intervals must be less than the election timeout.
-const TIMEOUT_FACTOR: u32 = 3;
+pub const TIMEOUT_FACTOR: u32 = 3;
 
 #[derive(Debug)]
 pub struct RaftRuntime(TokioRuntime);
@@ -71,14 +71,5 @@ impl AsyncRuntime for RaftRuntime {
 
     fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
         self.0.block_on(future)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn one_lost_answer_causes_no_election() {
-        let tuning = crate::Tuning::default();
-        assert!(tuning.heartbeat_interval * super::TIMEOUT_FACTOR < tuning.election_timeout_min);
     }
 }

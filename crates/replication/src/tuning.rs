@@ -72,3 +72,14 @@ impl Tuning {
         config.validate().map_err(|error| ReplicationError::Refused(error.to_string()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::raft_runtime::TIMEOUT_FACTOR;
+
+    #[test]
+    fn one_lost_answer_to_a_heartbeat_causes_no_election() {
+        let tuning = super::Tuning::default();
+        assert!(tuning.heartbeat_interval * TIMEOUT_FACTOR < tuning.election_timeout_min);
+    }
+}

@@ -174,6 +174,7 @@ const MODULE_ORDERS: &[(&str, &[&str])] = &[
             "records",
             "log",
             "raft_types",
+            "raft_runtime",
             "command",
             "boundary",
             "error",
