@@ -1,9 +1,10 @@
 //! Routines on real nodes: waits, retries, notices and consistency levels.
 
-use crate::consistency::{has_three_replicas, until};
+use crate::consistency::{has_three_replicas, replica_lag, until};
 use crate::{binary, node};
+use std::time::Instant;
 use testkit::simple_client::SimpleClient;
-use testkit::{NodeProcess, Server, psql};
+use testkit::{NodeProcess, Server, overtime, psql};
 use tokio::task::JoinHandle;
 
 const SCHEMA: &str = "
@@ -100,7 +101,9 @@ fn a_function_reads_at_its_callers_level_and_the_receipt_covers_it() {
     });
 
     let read = "SET consistency = eventual; SELECT peek()";
-    until("the replica has the row", &server, read, |n| n == "1");
+    // A routine needs a snapshot after the last schema change, and an answer alone may have come from the leaders.
+    let changed = Instant::now();
+    overtime::blocking_until(|| changed.elapsed().as_secs_f64() > replica_lag(&nodes[2]));
     nodes[..2].iter_mut().for_each(NodeProcess::kill9);
     until("it reads without a majority", &server, read, |n| n == "1");
     let receipt = psql(&server, &format!("{read}; SHOW last_guarantee"));
