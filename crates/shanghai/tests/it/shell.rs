@@ -80,7 +80,9 @@ fn a_script_stops_at_its_first_error_and_the_exit_status_says_so() {
     assert_eq!((status, output.as_str()), (0, "1,\"\",\"a\"\"b\"\n,\"\",\"a\"\"b\"\n"));
 
     let load = ["-c", "CREATE TABLE u (s text)", "-c", "COPY u FROM STDIN (FORMAT csv)"];
-    assert_eq!(run(shell(&server).args(load), b"a\n\\.\nb\n").1, "CREATE TABLE\nCOPY 3\n");
+    // The server judges this line, so the rows after it are not dropped silently.
+    let (status, _, errors) = run(shell(&server).args(load), b"a\n\\.\nb\n");
+    assert!(status == 3 && errors.contains("within CSV data"), "{errors}");
 
     assert_eq!(run(shell(&server).args(["-c", r"\copy t from x"]), b"").0, 3);
     assert_eq!(run(&mut shell(&server), b"\\restrict key\n\\i /dev/null\n").0, 3);
