@@ -9,6 +9,7 @@
 //!
 //! ```text
 //! service.rs   hands each incoming message to its replica
+//! founding.rs  hastens the first election
 //! room.rs      refuses what does not fit on the disk
 //! merge.rs     recovers from an interrupted merge
 //! rebuild.rs   rebuilds replicas after the disk lost writes
@@ -19,6 +20,7 @@
 //! ```
 
 pub(crate) mod checksum;
+mod founding;
 mod merge;
 pub(crate) mod probes;
 pub mod rebuild;
@@ -234,6 +236,7 @@ impl Store {
         founders: &[(NodeId, String)],
         ranges: &[(RangeId, Span)],
     ) -> Result<()> {
+        let mut replicas = Vec::new();
         for (range, span) in ranges {
             let descriptor = RangeDescriptor::founding(*range, span.clone(), founders);
             let replica = self.founders_replica(&descriptor).await?;
@@ -250,6 +253,12 @@ impl Store {
                 // Another founder's messages may have come first: then it is initialized.
                 tracing::info!(%range, %error, "a Raft group was already initialized");
             }
+            replicas.push(replica);
+        }
+        let is_last = matches!(founders, [_, .., (last, _)] if *last == self.node());
+        if is_last && self.tuning.are_founders_near {
+            let campaigns = replicas.iter().map(|replica| founding::campaign_until_led(replica));
+            futures::future::join_all(campaigns).await;
         }
         Ok(())
     }

@@ -24,6 +24,8 @@ pub struct Tuning {
     /// Replicas that lost writes before this start go on with the longest log that is left, even if
     /// too few others are intact to vouch for it (`rebuild.rs`).
     pub accept_data_loss: bool,
+    /// The founders start together on one machine, so a first campaign without an answer can be repeated at once.
+    pub are_founders_near: bool,
     /// Of all snapshots that this node sends. Zero is no limit.
     pub snapshot_bytes_per_second: Live<u64>,
 }
@@ -41,6 +43,7 @@ impl Default for Tuning {
             catch_up_timeout: Duration::from_secs(60),
             doubt_after: Duration::from_secs(15),
             accept_data_loss: false,
+            are_founders_near: false,
             snapshot_bytes_per_second: Live::default(),
         }
     }

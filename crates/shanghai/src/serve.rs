@@ -17,6 +17,7 @@ use cluster::{BoundedListener, GrpcTransport};
 use core_domain::{ClusterVersion, Live, SystemClock};
 use encryption::KeyId;
 use node::{Components, Parts};
+use replication::Tuning;
 use settings::system::NodeSettings;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -190,7 +191,7 @@ fn node_config(config: &Config, budget: &Budget, traces: Option<sql::TraceSink>)
         query_bytes_max: budget.memory.queries,
         transaction_bytes_max: budget.memory.transaction,
         traces,
-        raft: Default::default(),
+        raft: Tuning { are_founders_near: config.member.is_some(), ..Tuning::default() },
     }
 }
 
