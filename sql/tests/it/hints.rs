@@ -66,6 +66,7 @@ async fn scan_hints_choose_the_access() {
             "? select /*+ IndexScanRegexp(a _y$) */ * from a where x = 1 and y = 1",
             &["using a_y", "!Unused"],
         ),
+        ("! select /*+ NoOrdered(a) */ * from a order by id", &["Sort", "SeqScan(a) NoOrdered(a)"]),
         ("? select /*+ DisableIndex(a a_x) */ * from a where x = 1", &["Seq Scan", "!Unused"]),
         ("? select /*+ IndexScan(a) */ x from a where x = 1", &["Index Scan using a_x", "!Unused"]),
         ("? select /*+ IndexOnlyScan(a) */ x from a where x >= 0", &["Index Only Scan", "!Unused"]),

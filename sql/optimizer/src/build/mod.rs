@@ -261,8 +261,9 @@ impl Builder<'_> {
         let is_constant = |c: &Expr| !c.is_volatile() && !reads(c, |col| scan.cols.contains(&col));
         if !scan.conjuncts.iter().any(is_constant) {
             let best = read::best(&self.estimator, &read::Request::new(scan, wanted));
-            // An index that a skip scan reads could also be read whole, for its order.
-            let passes_order = !wanted.order.is_empty() && best.path.skips();
+            // An index that a skip scan reads could also be read whole, for its order. So could one that a hint keeps unordered.
+            let passes_order = !wanted.order.is_empty()
+                && (best.path.skips() || self.estimator.rule(scan).forbids_order());
             let built = self
                 .transient_index(scan, &best, wanted)
                 .unwrap_or_else(|| self.read(scan, best, &[]));
