@@ -114,7 +114,9 @@ pub(crate) async fn with_progress<T>(
         std::future::pending().await
     });
     tokio::select! {
-        outcome = statement => outcome,
+        // After RAISE the statement yields once, and may then keep the thread until its end.
+        biased;
         never = sending => never,
+        outcome = statement => outcome,
     }
 }

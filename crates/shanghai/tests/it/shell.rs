@@ -2,7 +2,7 @@
 
 use crate::consistency::until;
 use crate::{binary, node};
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use testkit::node_process::send_signal;
 use testkit::{Major, NodeProcess, Server, output_of, overtime, psql};
@@ -134,6 +134,26 @@ fn an_interrupt_cancels_the_statement_and_ends_a_script() {
     assert!(!process.wait().unwrap().success());
     wait_for_sleepers(&node.server(), "0");
     assert_eq!(psql(&node.server(), "SELECT to_regclass('t')").trim(), "");
+}
+
+#[test]
+fn a_notice_comes_while_its_block_still_runs() {
+    let node = node();
+    let block = "DO $$ BEGIN RAISE NOTICE 'begun'; PERFORM pg_sleep(60); END $$";
+    let running =
+        "SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'DO%'";
+    // A late notice would depend on the order in which the server polls.
+    for _ in 0..8 {
+        let mut command = shell(&node.server());
+        let mut process = command.args(["-c", block]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut line = String::new();
+        BufReader::new(process.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+        assert_eq!(line, "NOTICE:  begun\n");
+        assert_eq!(psql(&node.server(), running).trim(), "1");
+        send_signal(process.id(), libc::SIGINT);
+        process.wait().unwrap();
+        until("the block has ended", &node.server(), running, |count| count == "0");
+    }
 }
 
 #[test]
